@@ -72,3 +72,19 @@ def test_reading_leaves_a_programs_allowed_classes_as_they_were(tmp_path: Path):
         before = {*torch.serialization.get_safe_globals()}
         read_weights(path)
         assert {*torch.serialization.get_safe_globals()} == before
+
+
+@pytest.mark.parametrize("reader", ["backbone", "released", "flow"])
+@pytest.mark.parametrize("is_zip", [True, False])
+def test_a_failed_download_is_named(reader: str, is_zip: bool, tmp_path: Path):
+    path, weights = tmp_path / "given.pth", {f"layer{i}": torch.zeros(999) for i in range(99)}
+    torch.save(weights, path, _use_new_zipfile_serialization=is_zip)
+    whole = path.read_bytes()
+    for content, cause in (
+        *((whole[:length], "incomplete") for length in (0, 3000, 300_000)),
+        (b"\n<!DOCTYPE html><title>Virus scan warning</title>", "web page"),
+        (b"version https://git-lfs.github.com/spec/v1", "Git LFS"),
+    ):
+        path.write_bytes(content)
+        with pytest.raises(UserError, match=f"{cause}.*Fetch it again"):
+            READERS[reader](path)

@@ -3,6 +3,7 @@
 import math
 from itertools import product
 
+from losh.bases.released.sizes import is_as_released, sides_on
 from losh.checks.models import scored_files
 from losh.core.params import DatasetParams, MovingShapesParams, Params
 from losh.core.params.risks import require_text_rate
@@ -21,10 +22,12 @@ def require_settings(params: Params) -> None:
 
 
 def require_scored_model(params: Params) -> None:
-    """Refuse, by a UserError, a base or a window that is not that of a model to score."""
+    """Refuse, by a UserError, a model to score whose base or window differs, or size is unknown."""
     config = scored_files(params).get("train.start_from", {})
     if config:
         require_base(params.train.start.file, config, params.model.base)
+    for dataset in params.datasets.values() if is_as_released(config) else ():
+        sides_on(config, dataset.kind, params.evaluate)
     if config.get("window") in (None, params.frames.window) or {CHOOSES_FOR, FALLBACK} & {*config}:
         return
     if any(_has_windows(name, params) for name in params.datasets):

@@ -5,6 +5,7 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any, Literal, Self
 
+from losh.bases.released.sizes import published_sides
 from losh.core.media.resizing import InputSize
 from losh.core.params import EvaluateParams, ZeroShotParams
 from losh.core.params.zero_shot import ChoiceRule
@@ -49,8 +50,9 @@ class Options:
         return cls(**params.model_dump(include={one.name for one in fields(cls)}), **others)
 
     def input_size(self, config: dict[str, Any]) -> InputSize:
-        """Return the size that is asked for, or else that of a model file's configuration."""
-        trained = InputSize.from_config(config)
+        """Return the size that is asked for, or else a model file's own on such data."""
+        published = published_sides(config, None if self.own_text else self.protocol)
+        trained = InputSize.from_config(config | published)
         short = self.short_side or trained.short_side
         long = self.long_side or round(trained.long_side * short / trained.short_side)
         if (short, long) == (trained.short_side, trained.long_side):

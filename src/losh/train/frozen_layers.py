@@ -5,11 +5,11 @@ from collections.abc import Collection
 import torch
 
 from losh.core.params import Params
+from losh.core.runtime.state_dicts import largest_parts
 from losh.networks.backbones.weights import few_of
 from losh.networks.losh.checkpoint import build_model, without_backbone_weights
 from losh.networks.losh.losh import LoSh
 from losh.train.optimizers import group_rate
-from losh.train.start_weights import largest_parts
 
 
 def freeze_loaded_stages(model: LoSh, params: Params, fresh: Collection[str]) -> list[str]:

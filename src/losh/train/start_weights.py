@@ -15,6 +15,7 @@ from losh.core.dotted import as_options
 from losh.core.params import Params
 from losh.core.params.start import EMBEDDED_RECIPES
 from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.state_dicts import largest_parts
 from losh.errors import Settings, UserError
 from losh.migrations.model_files import match_cross_blocks
 from losh.networks.backbones.weights import checkpoint_identity
@@ -426,16 +427,6 @@ def _misfits(
         for kind, found in kinds.items()
         if (parts := largest_parts((n for n in found if not _is_of(n, without)), fitting))
     }
-
-
-def largest_parts(names: Iterable[str], kept: Collection[str]) -> list[str]:
-    """Return the shortest prefixes that cover `names` and none of `kept`."""
-
-    def prefixes(name: str) -> list[str]:
-        return [name.rsplit(".", cut)[0] for cut in range(name.count("."), -1, -1)]
-
-    needed = {prefix for name in kept for prefix in prefixes(name)}
-    return sorted({next((p for p in prefixes(name) if p not in needed), name) for name in names})
 
 
 def _has(names: Iterable[str], part: str) -> bool:

@@ -10,7 +10,7 @@ import pytest
 import torch
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.parity_harness import FOLDER
-from fixtures.small_models import BACKBONE, PIPELINES, small_clips, small_model
+from fixtures.small_models import BACKBONE, small_clips, small_model, small_released
 from fixtures.tiny_training import tiny_params
 from safetensors.torch import load_file
 from torch import Tensor
@@ -22,14 +22,12 @@ from losh.bases.released.convert import (
     import_released,
     read_released,
 )
-from losh.bases.released.formats import FORMATS, MTTR_LOSSES, ONE_OBJECT_LOSSES, SGMG_LOSSES
+from losh.bases.released.formats import FORMATS
 from losh.checks.check import check_inputs
 from losh.checks.check import import_released as import_released_start
-from losh.core.configuration import parameters_class
-from losh.core.params import ModelParams
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
-from losh.networks.losh.checkpoint import build_model, load_model, save_model, text_config
+from losh.networks.losh.checkpoint import load_model, save_model, text_config
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import TextIds
 from losh.networks.losh.text_encoder import EMBEDDED
@@ -37,38 +35,10 @@ from losh.train.inputs import take_model
 from losh.train.training import train
 
 MANIFESTS = {"mttr": "losh_mttr", "referformer": "referformer", "sgmg": "sgmg"}
-LOSSES = {"mttr": MTTR_LOSSES, "referformer": ONE_OBJECT_LOSSES, "sgmg": SGMG_LOSSES}
 FIRST_NORM = "transformer.encoder.layers.1.norm1.bias"
 HEADS = {"mttr": "is_referred_head", "referformer": "class_embed.0", "sgmg": "class_embed.0"}
 ALIAS = "transformer.decoder.bbox_embed.2.layers.1.weight"
 bases = pytest.mark.parametrize("base", FORMATS)
-
-
-def small_released(base: str, **backbone: object) -> LoSh:
-    """Build a narrow model of the released kind with the embedded text encoder.
-
-    Heads and points are those that no weight shows.
-    """
-    torch.manual_seed(0)
-    stages = 3 if base != "referformer" else 4
-    sizes = {"embed_dim": 8, "depths": [1] * stages, "num_heads": [1] * stages, "drop_path": 0.2}
-    section = {**PIPELINES[base], "num_heads": 8, "dropout": 0.1, "decoder_layers": 3}
-    section |= {"points": 4, "feature_levels": 2} if base != "mttr" else {}
-    model = {
-        "base": base,
-        "backbone": backbone
-        or {"name": "video_swin", "checkpoint": None, "window_size": [4, 3, 3], **sizes},
-        "text_encoder": "embedded",
-        "short_stream": base == "mttr",
-        "cross_attention": False,
-        "cross_attention_blocks": 1,
-        "cross_attention_place": "inside",
-    }
-    params = parameters_class(base).model_validate({**section, "losses": LOSSES[base]})
-    built = build_model(ModelParams.model_validate(model), params).eval()
-    for parameter in built.parameters():  # initial zeros and copies would hide mistakes
-        parameter.data.add_(0.02 * torch.randn_like(parameter))
-    return built
 
 
 @pytest.fixture(scope="module", params=FORMATS)
@@ -188,7 +158,8 @@ def test_the_conversion_and_its_code_are_watched(made, tmp_path, monkeypatch):
     base, _, state = made
     path = written(base, state, tmp_path / "in.pth")
     # Whole videos are scored with any window.
-    params = tiny_params(train__epochs=0, train__start_from=str(path), datasets__tiny__kind="mevis")
+    videos = {"datasets__tiny__kind": "refer_youtube_vos"}
+    params = tiny_params(train__epochs=0, train__start_from=str(path), **videos)
 
     def watched():
         check_inputs(params, tmp_path / "inputs")
@@ -310,3 +281,21 @@ def test_what_the_released_format_cannot_hold(base: str) -> None:
     with pytest.raises(UserError, match="motion_channels"):
         model = small_model(base=base, cross_attention=False, backbone=motion)
         export_released(model, FORMATS[base])
+
+
+def test_the_image_swin_and_further_classes_are_named_as_the_cause(made: tuple) -> None:
+    base, _, state = made
+    patches = f"{FORMATS[base].backbone}patch_embed.proj.weight"
+    with one_line_error("image Swin", "Video-Swin"):
+        import_released(state | {patches: state[patches][:, :, 0]})
+    if base != "mttr":
+        with one_line_error("65 classes", "--binary"):
+            import_released(state | {"class_embed.0.weight": torch.zeros(65, 16)})
+
+
+def test_a_later_methods_modules_are_named_once(made: tuple) -> None:
+    _, model, state = made
+    modules = ["temporal", *(f"transformer.decoder.layers.{i}.memory" for i in range(3))]
+    further = {f"{one}.fc{i}.weight": torch.zeros(1) for one in modules for i in range(9)}
+    with one_line_error("has temporal, transformer.decoder.layers.N.memory. ", "another method"):
+        import_released(state | further, text_config(model.text_encoder))

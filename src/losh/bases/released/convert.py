@@ -6,6 +6,7 @@ DistributedDataParallel's prefix `module.`. Files written with transformers befo
 integer buffer more.
 """
 
+import re
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -16,6 +17,9 @@ import torch
 from torch import Tensor
 
 from losh.bases.released.formats import FORMATS, ReleasedFormat, Shapes
+from losh.bases.released.sizes import PUBLISHED_SIDES, SIDES, TRAINED_ON, sides_on
+from losh.core.params import Params
+from losh.core.params.start import Start
 from losh.core.reuse.ast_digest import code_digest
 from losh.core.runtime.files import (
     UNREADABLE,
@@ -24,10 +28,10 @@ from losh.core.runtime.files import (
     sha256_of,
 )
 from losh.core.runtime.seals import OVERWRITE
-from losh.core.runtime.state_dicts import CONVERSION, read_checkpoint, state_dict_in
-from losh.errors import UserError
+from losh.core.runtime.state_dicts import CONVERSION, largest_parts, read_checkpoint, state_dict_in
+from losh.errors import UserError, some_of
 from losh.networks.backbones.video_swin import WindowAttention, relative_position_index
-from losh.networks.backbones.weights import misfits
+from losh.networks.backbones.weights import few_of, misfits
 from losh.networks.losh.checkpoint import load_model, model_from, read_model_file, save_model
 from losh.networks.losh.files import OWN_WEIGHTS
 from losh.networks.losh.losh import LoSh
@@ -36,6 +40,9 @@ from losh.networks.losh.text_encoder import encoder_config
 Weights = dict[str, Tensor]
 POSITION_IDS = "embeddings.position_ids"
 TABLE, INDEX = "relative_position_bias_table", "relative_position_index"
+_MTTR_TRAININGS = {"best_mAP": ("a2d", None), "best_loss": ("youtube_vos", 12)}
+"""A key that MTTR's code saves -> the protocol of the training data, and the published window
+where there is only one."""
 
 
 def read_released(path: Path) -> dict[str, Tensor]:
@@ -45,14 +52,17 @@ def read_released(path: Path) -> dict[str, Tensor]:
         UserError: a missing file, or one that is not a checkpoint. Nothing but tensors, plain
             values and options is unpickled.
     """
+    return extract_weights(_content_of(path), str(path))
+
+
+def _content_of(path: Path) -> Any:
     try:
-        content = read_checkpoint(path)
+        return read_checkpoint(path)
     except FileNotFoundError:
         raise UserError(f"{path} is missing") from None
     except UNREADABLE as error:
         what = f"{path} is not a checkpoint that can be read safely ({reason_of(error)})"
         raise UserError(what, CONVERSION) from None
-    return extract_weights(content, str(path))
 
 
 def extract_weights(content: Any, where: str = "the checkpoint") -> dict[str, Tensor]:
@@ -73,7 +83,7 @@ def import_released(
             sizes (heads of 64 channels).
 
     Raises:
-        UserError: weights that are missing, surplus or of another shape, all of them listed.
+        UserError: weights that are missing, surplus or of another shape.
     """
     state = read_released(source) if isinstance(source, Path) else extract_weights(source)
     form = next((form for form in FORMATS.values() if form.mark in state), None)
@@ -84,21 +94,52 @@ def import_released(
             f"Only files of the released codes are converted. {OWN_WEIGHTS}",
         )
     state.pop(form.text + POSITION_IDS, None)
+    _require_known_variant(state, form)
     config = infer_config(Shapes(state, form), text_config)
     with torch.device("meta"):  # without storage: the weights are assigned
         model = model_from(config)
-    faults = misfits(export_released(model, form), state)
-    if not faults:
+    wanted = export_released(model, form)
+    faults = misfits(wanted, {name: x for name, x in state.items() if name in wanted})
+    surplus = [name for name in state if name not in wanted]
+    if not (faults or surplus):
         weights = {name: state[form.released_name(name)].float() for name in model.state_dict()}
         model.load_state_dict(weights, assign=True)
         # Position indices and second names of a weight follow from the others.
         expected = export_released(model, form)
         faults = [f"other values in {key}" for key in state if not _same(state[key], expected[key])]
-    if faults:
-        raise UserError(
-            f"the checkpoint does not fit {form.title} ({len(faults)} keys): {'; '.join(faults)}"
-        )
+    if count := len(faults) + len(surplus):
+        found, advice = [few_of(faults)] if faults else [], "Give a file of the released code"
+        if surplus:
+            found.insert(0, f"it also has {some_of(_modules_of(surplus, wanted), 8)}")
+            advice = f"It may be of another method that builds on it. {advice}"
+        what = f"the checkpoint does not fit {form.title} ({count} keys): {'; '.join(found)}"
+        raise UserError(what, advice)
     return model, config
+
+
+def _require_known_variant(state: Weights, form: ReleasedFormat) -> None:
+    """Refuse, by a UserError, what a released code can train and we do not build."""
+    patches = state.get(f"{form.backbone}patch_embed.proj.weight")
+    if patches is not None and patches.ndim == 4:
+        raise UserError(
+            f"the checkpoint is {form.title} on the image Swin, which is not read",
+            f"Take one on Video-Swin{' or a ResNet' * form.resnets}",
+        )
+    if (classes := len(state.get("class_embed.0.weight", ()))) > 1:
+        raise UserError(
+            f"the checkpoint is {form.title} with {classes} classes, and only models of one class "
+            "are read",
+            "Take one that was trained with --binary",
+        )
+
+
+def _modules_of(names: list[str], others: Weights) -> list[str]:
+    """Name each module that holds some of these weights and none of the others, once."""
+    found = []
+    for part in largest_parts(names, others):
+        inside = [name for name in names if f"{name}.".startswith(f"{part}.")]
+        found.append(re.sub(r"\.\d+\.", ".N.", part) if len(inside) > 1 else inside[0])
+    return [*dict.fromkeys(found)]
 
 
 def _same(given: Tensor, expected: Tensor) -> bool:
@@ -168,35 +209,77 @@ def import_checkpoint(
     It records the checkpoint's SHA-256, which tells later whether it is made of that file.
 
     Returns:
-        A line that says what the file is, and which sizes are assumed.
+        A line that says what the file is, and at which sizes it runs.
 
     Args:
         text_encoder: folder or name on the Hugging Face hub of the encoder that it was trained
             with: its configuration and its tokenizer are used, its weights are in the file. None:
             roberta-base, or a RoBERTa of the weights' sizes.
         overwrite: also replace a file `out` that holds other weights.
-        given: `window` (frames), `short_side`, `long_side` (px) of the training, which a released
-            file does not hold; None: the published ones.
+        given: `window` (frames), `short_side`, `long_side` (px); None: the published ones.
     """
-    text_config = None if text_encoder is None else encoder_config(text_encoder).to_diff_dict()
-    model, config = import_released(source, text_config)
+    model, config = _converted(source, text_encoder, **given)
     if not overwrite:
         _refuse_to_lose(out, lambda path: read_model_file(path)[1], model.state_dict())
+    save_model(out, model, config)
+    imported, sections = config["imported"], config["model"]
+    sizes = [f"window {config['window']}{'' if 'window' in imported else ' (assumed)'}"]
+    sizes += [f"{name} {config[name]}" for name in SIDES]
+    said = f"{sections['base']} on {sections['backbone']['name']}; {', '.join(sizes)}"
+    if all(name in imported for name in SIDES):
+        return said
+    return f"{said}. A benchmark's published sides replace those that you did not give"
+
+
+def import_for_scoring(source: Path, kind: str, out: Path, params: Params | None = None) -> None:
+    """Write a released checkpoint as a model file that has its published size on a dataset.
+
+    As in the workflow, the options of the user's own import beside `source` count.
+
+    Args:
+        kind: the dataset's, such as `refer_youtube_vos` or `folder`.
+        out: is replaced.
+        params: the project's. A size in its `evaluate` spares the refusal; `Options` applies it.
+
+    Raises:
+        UserError: the file cannot be converted, or its size on such data cannot be known.
+    """
+    beside, options = Start(str(source.absolute())).file, {}
+    if beside and beside.is_file() and is_made_of(source, beside):
+        options = _options_of(read_model_file(beside, weights=False)[0])
+    model, config = _converted(source, **options)
+    save_model(out, model, config | sides_on(config, kind, params.evaluate if params else None))
+
+
+def _converted(
+    source: Path, text_encoder: str | None = None, **given: int | None
+) -> tuple[LoSh, dict[str, Any]]:
+    """Return the model and the configuration that `import_checkpoint` writes."""
+    text_config = None if text_encoder is None else encoder_config(text_encoder).to_diff_dict()
+    content = _content_of(source)
+    model, config = import_released(extract_weights(content, str(source)), text_config)
     if text_encoder is not None:
         config["model"]["text_encoder"] = text_encoder
         with suppress(UserError):  # the tokenizer can still be supplied later, under that name
             model.text_encoder.use_tokenizer(text_encoder)
     config |= {"resize_filter": "pil_bilinear"}
-    chosen = {name: value for name, value in given.items() if value is not None}
     origin = {"code": _code(), "source": sha256_of(source), "text_encoder": text_encoder}
-    config |= chosen | {"imported": origin | chosen}
-    save_model(out, model, config)
-    sizes = [
-        f"{name} {config[name]}{'' if given.get(name) else ' (assumed)'}"
-        for name in ("window", "short_side", "long_side")
-    ]
-    backbone = config["model"]["backbone"]["name"]
-    return f"{config['model']['base']} on {backbone}; {', '.join(sizes)}"
+    protocol, window = _training_of(content, base := config["model"]["base"])
+    if protocol:
+        origin[TRAINED_ON] = protocol
+        config |= dict(zip(SIDES, PUBLISHED_SIDES[base][protocol], strict=True))
+    given["window"] = given.get("window") or window
+    chosen = {name: value for name, value in given.items() if value is not None}
+    return model, config | chosen | {"imported": origin | chosen}
+
+
+def _training_of(content: dict[str, Any], base: str) -> tuple[str | None, int | None]:
+    """Return the protocol and the window of a checkpoint's training; None for what it omits."""
+    if base == "mttr":
+        return next((x for key, x in _MTTR_TRAININGS.items() if key in content), (None, None))
+    frames = getattr(content.get("args"), "num_frames", None)
+    # A pretraining on pictures has one frame, and is run on videos with the usual window.
+    return None, frames if isinstance(frames, int) and frames > 1 else None
 
 
 def _refuse_to_lose(out: Path, read: Callable[[Path], Weights], new: Weights) -> None:
@@ -231,16 +314,20 @@ def is_made_of(source: Path, out: Path) -> bool:
 def refresh_import(source: Path, out: Path) -> bool:
     """Convert `source` again, with the same options, if other code made `out`; return whether."""
     config, _ = read_model_file(out, weights=False)
-    options = config.get("imported")
-    if options is None:  # formats 1 to 3 do not say which values were given: keep all
-        options = {name: config.get(name) for name in ("window", "short_side", "long_side")}
-        if config["model"]["text_encoder"] not in ("roberta-base", "roberta"):
-            options["text_encoder"] = config["model"]["text_encoder"]
-    options.pop("source", None)
-    if options.pop("code", None) == _code():
+    if config.get("imported", {}).get("code") == _code():
         return False
-    import_checkpoint(source, out, overwrite=True, **options)
+    import_checkpoint(source, out, overwrite=True, **_options_of(config))
     return True
+
+
+def _options_of(config: dict[str, Any]) -> dict[str, Any]:
+    """Return the options of `import_checkpoint` with which a model file was made."""
+    given = config.get("imported", config)  # formats 1 to 3 do not say which were given: keep all
+    options = {name: given.get(name) for name in ("text_encoder", "window", *SIDES)}
+    encoder = config["model"]["text_encoder"]
+    if "imported" not in config and encoder not in ("roberta-base", "roberta"):
+        options["text_encoder"] = encoder
+    return options
 
 
 def _code() -> str:

@@ -122,7 +122,7 @@ class ReleasedFormat:
     drop_path: float = 0.2
     """Published; no weight shows it."""
     input: tuple[int, int, int] = (5, 360, 640)
-    """Window (frames), short and long side (px) of the released models' input."""
+    """Window (frames), short and long side (px), unless the file or the dataset tells others."""
     resnets: bool = True
     """True if ResNets are among its backbones."""
 

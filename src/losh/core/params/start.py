@@ -58,10 +58,10 @@ class Start:
     def file(self) -> Path | None:
         """The model file: `source`, or what the stage check writes beside a released checkpoint."""
         path = None if self.masks else self.source
-        return path.with_suffix(".safetensors") if path and _is_released(path) else path
+        return path.with_suffix(".safetensors") if path and is_released(path) else path
 
 
-def _is_released(path: Path) -> bool:
+def is_released(path: Path) -> bool:
     """Whether a file has a released checkpoint's ending, and is not a model file of that name."""
     if path.suffix not in RELEASED:
         return False

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import re
+import zipfile
 from argparse import Namespace
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path, PosixPath
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from losh.core.runtime.files import load_tensors
+from losh.core.runtime.files import UNREADABLE, load_tensors
+from losh.errors import UserError
 
 if TYPE_CHECKING:
     from torch import Tensor
@@ -30,7 +32,11 @@ _OUTER = ("module.", "model.", "net.", "backbone.", "encoder.")
 
 
 def read_checkpoint(path: Path) -> Any:
-    """Load a file's content on the CPU, without running its code; errors as `load_tensors`."""
+    """Load a file's content on the CPU, without running its code.
+
+    Raises:
+        UserError: its download has failed. Other errors are those of `load_tensors`.
+    """
     import torch  # takes seconds
 
     # A best score is often NumPy's number, whose maker had another name before NumPy 2.
@@ -39,7 +45,26 @@ def read_checkpoint(path: Path) -> Any:
     allowed = [*PLAIN, *numbers, np.dtype, scalar, (scalar, "numpy.core.multiarray.scalar")]
     already = torch.serialization.get_safe_globals()  # on exit, torch forgets all that we name
     with torch.serialization.safe_globals([one for one in allowed if one not in already]):
-        return load_tensors(path, mmap=True)
+        try:
+            return load_tensors(path, mmap=True)
+        except UNREADABLE as error:
+            if path.is_file() and (fault := _failed_download(path, error)):
+                raise UserError(f"{path} is {fault}", "Fetch it again") from None
+            raise
+
+
+def _failed_download(path: Path, error: Exception) -> str | None:
+    """Say what an unreadable file is, if it is not all that was published."""
+    with path.open("rb") as file:
+        start = file.read(1000)
+    if re.match(rb"(\xef\xbb\xbf)?\s*<(!|html|head|\?xml)", start, re.IGNORECASE):
+        return "a web page, which was saved in place of the weights"
+    if start.startswith(b"version https://git-lfs"):
+        return "a pointer of Git LFS, and not the weights"
+    is_cut_zip = start.startswith(b"PK") and not zipfile.is_zipfile(path)
+    # PyTorch before 1.6 wrote pickles, and then the numbers.
+    is_cut_pickle = start.startswith(b"\x80") and re.search("EOF|truncated", repr(error))
+    return "an incomplete download" if is_cut_zip or is_cut_pickle or not start else None
 
 
 def state_dict_in(content: Any, wanted: Collection[str] = ()) -> dict[str, Tensor]:
@@ -68,6 +93,16 @@ def state_dict_in(content: Any, wanted: Collection[str] = ()) -> dict[str, Tenso
         if not inner.keys().isdisjoint(wanted):
             fitting.append(inner)
     return fitting[0] if len(fitting) == 1 else state  # of two networks, the user must choose
+
+
+def largest_parts(names: Iterable[str], kept: Collection[str]) -> list[str]:
+    """Return the shortest prefixes that cover `names` and none of `kept`."""
+
+    def prefixes(name: str) -> list[str]:
+        return [name.rsplit(".", cut)[0] for cut in range(name.count("."), -1, -1)]
+
+    needed = {prefix for name in kept for prefix in prefixes(name)}
+    return sorted({next((p for p in prefixes(name) if p not in needed), name) for name in names})
 
 
 def _uncompiled(state: Mapping[str, Any]) -> dict[str, Any]:

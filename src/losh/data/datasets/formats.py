@@ -114,6 +114,11 @@ def read_videos(
     try:
         videos = read_json_object(path)["videos"]
         for video, entry in videos.items():
+            if "objects" in entry and "expressions" not in entry:
+                raise UserError(
+                    f"{path} lists each video's objects, and not its sentences and frames",
+                    "Take the table of the competition's meta_expressions.zip",
+                )
             if not isinstance(entry["frames"], list):
                 raise ValueError(f"video {video} has no list of frames")
             for key, expression in entry["expressions"].items():
