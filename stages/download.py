@@ -12,6 +12,7 @@ prepare_process()  # before the imports that take seconds
 
 from losh.core.stage.entry import dataset_stage
 from losh.data.download import download
+from losh.data.download.scope import needed_scope
 from losh.data.download.trial import Trial
 
 if __name__ == "__main__":
@@ -24,4 +25,5 @@ if __name__ == "__main__":
             for_training=name in params.train.datasets and params.train.epochs > 0,
             watched=Path(f"data/inputs/sources/{name}.json"),
             trial=Trial.of(params),
+            scope=needed_scope(name, params),
         )

@@ -253,8 +253,9 @@ def watch_sources(params: Params, out: Path) -> None:
         version = {}
         if not isinstance(dataset, MovingShapesParams):
             from losh.checks.sources import version_for_dvc  # imports OpenCV
+            from losh.data.download.scope import needed_scope
 
-            version = version_for_dvc(name, dataset, out.parent)
+            version = version_for_dvc(name, dataset, out.parent, needed_scope(name, params))
         write_json(out / "sources" / f"{name}.json", version)
     prune(out / "sources", {f"{name}.json" for name in params.datasets})
 

@@ -30,6 +30,7 @@ from losh.data.datasets.sources import unpacked_folder
 from losh.data.download.assemble import is_unpacked
 from losh.data.download.folder_media import frames_in, label_files, visible
 from losh.data.download.mirrors import prefers_mirrors
+from losh.data.download.scope import needed_scope, without_packed_training
 from losh.data.download.versions import files_of, place_of, survey_of
 from losh.data.flow.compute import neighbour_pairs, running_size
 from losh.data.frames import encode_frame, frames_of_windows
@@ -101,6 +102,9 @@ def dataset_sizes(name: str, params: Params) -> DatasetSizes:
     survey = _Survey()
     with suppress(*UNREADABLE):  # download says what is wrong
         survey = _survey(name, params)
+    if (scope := needed_scope(name, params)) != "all":
+        tests = [video for video in survey.videos if not video.is_train]
+        survey.videos = [] if scope == "none" else tests or survey.videos  # `_packed` has no splits
     if params.trial:
         survey.videos = _at_most(params.trial, survey.videos)
     window, frames, flow, features, scored = params.frames.window, 0.0, 0.0, 0.0, 0.0
@@ -174,7 +178,10 @@ def _survey(name: str, params: Params) -> _Survey:
     owner = name if isinstance(dataset, FolderParams) else files_of(name, dataset)[0]
     kind = "jhmdb_sentences" if isinstance(dataset, PairsParams) else dataset.kind
     found, root = survey_of(name, dataset), unpacked_folder(owner)
-    archives = [one.path for one in found.archives] if found else []
+    scope = needed_scope(name, params)
+    if found and scope == "scored":
+        found = without_packed_training(found, root)
+    archives = [one.path for one in found.archives] if found and scope != "none" else []
     packed = [one for one in archives if source and not is_unpacked(one, source, root)]
     files = [member for archive in packed for member in _members(archive)]
     root = (found and found.root) or root

@@ -15,6 +15,7 @@ from losh.data.datasets.sources import HUB, SOURCES, open_reader, unpacked_folde
 from losh.data.download.access import require_readable, require_writable
 from losh.data.download.assemble import leftovers, store_of
 from losh.data.download.prepare import require_faultless
+from losh.data.download.scope import SPLITS, Scope, covers, with_scope
 from losh.data.download.versions import (
     SEEN,
     Version,
@@ -30,11 +31,11 @@ READERS = {"download": "raw", "extract_frames": "frames"}
 """The stages that read a dataset's own files -> their folders in data/."""
 
 
-def version_for_dvc(name: str, params: WithFiles, data: Path) -> Version:
+def version_for_dvc(name: str, params: WithFiles, data: Path, scope: Scope = "all") -> Version:
     """Return what data/inputs/sources/<name>.json holds: it changes if download must run.
 
     Files that download has fetched or unpacked are no change, and neither are missing ones: the
-    outputs stay, with a note.
+    outputs stay, with a note. So do stored frames of more splits than `scope`.
 
     Raises:
         UserError: files are missing, and DVC would delete outputs that are made of them; or the
@@ -42,6 +43,23 @@ def version_for_dvc(name: str, params: WithFiles, data: Path) -> Version:
     """
     now = version_of(name, params)
     seen = _seen(data / "raw" / name / SEEN, may_pull=not now)
+    checked = seen.get("checked", {})
+    if checked.get(SPLITS) == "none":  # it has read no file, and has nothing to lose
+        if scope == "none":
+            return checked
+        seen = {}
+    version = _version_of_files(name, params, data, now, seen)
+    if seen and with_scope(version, "all") == with_scope(checked, "all") and covers(checked, scope):
+        is_stored = (data / "frames" / name).exists()
+        if scope == "all" or not now or (is_stored and not _about_to_run(name, data)):
+            return checked
+    return with_scope(version, scope)
+
+
+def _version_of_files(
+    name: str, params: WithFiles, data: Path, now: Version, seen: dict[str, Version]
+) -> Version:
+    """Return `version_for_dvc`, whatever the splits, given the files' and the last download's."""
     if (now or not seen) and (way := way_to_restore(_place(name, params))):
         print(f"note: files of {name} are missing. {way}")  # else `_without_files` says so
     checked, read = seen.get("checked", {}), seen.get("read", {})
@@ -76,7 +94,7 @@ def version_for_dvc(name: str, params: WithFiles, data: Path) -> Version:
         print(f"note: the files of {name} have changed")
     # DVC's cache of runs would restore the outputs, but not the links in data/sources-unpacked.
     is_repacked = _is_packed(found, read | now) and now.get("given") != read.get("given")
-    return _anew(now) if seen and (is_repacked or now == checked) else now
+    return _anew(now) if seen and (is_repacked or now == with_scope(checked, "all")) else now
 
 
 def _is_packed(found: Discovery | None, version: Version) -> bool:

@@ -100,7 +100,7 @@ def _extract(
     for name, row in rows.items():
         clamped += [(name, why.replace(row["root"], root)) for why in row["clamped"]]
         del row["root"], row["without_pixels"], row["clamped"]
-    if not rows:
+    if videos and not rows:
         raise UserError(
             f"{raw} gave no video that can be read ({len(skipped)} skipped)",
             "Check the report of the download stage",

@@ -161,9 +161,9 @@ def downloaded_videos(raw: Path) -> list[Video]:
     again = f"`dvc repro -f download@{reader.name}`"
     if not (raw / "videos.csv").is_file():
         raise UserError(f"{raw} has an earlier format", f"Make it again with {again}")
-    listed = {video.video: video for video in reader.videos()}
     with (raw / "videos.csv").open(newline="", encoding="utf-8") as file:
         counts = {row["video"]: int(row.get("files", 0)) for row in csv.DictReader(file)}
+    listed = {video.video: video for video in (reader.videos() if counts else ())}
     # Long, and so read only after a loss. Earlier releases did not write it.
     had = cache(lambda: read_json(raw / FILES, again) if (raw / FILES).is_file() else {})
     videos = []

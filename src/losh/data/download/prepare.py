@@ -8,8 +8,9 @@ from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from dataclasses import fields, replace
 from functools import partial
+from itertools import filterfalse
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from losh.core.media.tiffs import TIFFS
 from losh.core.params import (
@@ -46,6 +47,14 @@ from losh.data.download.check_folder import MADE_BY, Checked, check_folder
 from losh.data.download.fetch import fetch, fetch_repository, unpacked_in
 from losh.data.download.folder_media import visible
 from losh.data.download.mirrors import MIRRORS, fetch_mirrors, prefers_mirrors
+from losh.data.download.scope import (
+    SPLITS,
+    Scope,
+    covers,
+    is_of_training,
+    with_scope,
+    without_packed_training,
+)
 from losh.data.download.trial import Trial
 from losh.data.download.validate import SHOWN, missing_by_split, validate
 from losh.data.download.versions import SEEN, Version, WithFiles, files_of, version_of
@@ -63,6 +72,7 @@ def download(
     for_training: bool = False,
     watched: Path | None = None,
     trial: Trial | None = None,
+    scope: Scope = "all",
 ) -> dict[str, Any]:
     """Prepare `out`, data/raw/<name>, and return the contents of dataset.json.
 
@@ -70,6 +80,7 @@ def download(
     `sources` is where users put datasets; `for_training`: it must have training videos.
     `watched` is the file in which `check` has written the version of the dataset's files.
     With `trial`, all files are checked, but later stages get only a few videos.
+    `scope`: the splits to prepare, unless `watched` names more; MovingShapes always has all.
 
     Raises:
         UserError: files are still to be fetched by hand (which, from where, to where), an archive
@@ -80,30 +91,39 @@ def download(
     if isinstance(params, MovingShapesParams):
         return _generate(name, params, out, trial)
     version = version_of(name, params, sources)
-    checked = _checked(version, watched)
-    if isinstance(params, FolderParams):
-        dataset = _take_folder(name, params, out, sources, trial)
+    checked = _checked(version, watched, scope)
+    if (scope := cast(Scope, checked.get(SPLITS, "all"))) == "none":
+        dataset = _leave_out(name, params.kind, out, trial)
+    elif isinstance(params, FolderParams):
+        dataset = _take_folder(name, params, out, sources, trial, scope)
     else:
-        dataset = _take_published(name, params, out, sources, for_training, trial)
+        dataset = _take_published(name, params, out, sources, for_training, trial, scope)
     if params.kind != "folder" or is_assembled(unpacked_folder(name, sources)):
         version = version_of(name, params, sources)
     write_json(out / SEEN, {"checked": checked, "read": version})
     return dataset
 
 
-def _checked(version: Version, watched: Path | None) -> Version:
+def _checked(version: Version, watched: Path | None, scope: Scope) -> Version:
     """Return the version by which DVC will know this run.
 
     `dvc repro -s` leaves `check` out, whose file may then be of earlier data. DVC reads it again
     when the stage ends, so it is corrected here.
     """
     if watched is None or not watched.is_file():
-        return version
+        return with_scope(version, scope)
     checked = read_json(watched, "dvc repro check")
-    if all(checked.get(place, digest) == digest for place, digest in version.items()):
-        return checked
-    write_json(watched, version)
-    return version
+    is_current = all(checked.get(place, digest) == digest for place, digest in version.items())
+    if not (is_current and covers(checked, scope)):
+        write_json(watched, checked := with_scope(version, scope))
+    return checked
+
+
+def _leave_out(name: str, kind: str, out: Path, trial: Trial | None) -> dict[str, Any]:
+    """Write the tables of a dataset without videos, which later stages pass through."""
+    print(f"note: {name} gets no scores: its scored videos are not here, and nothing is trained")
+    dataset = {"media": "embedded", "complete": False, "expected": {}, "found": {}, "faults": {}}
+    return _write(out, reader_class(kind)(name, kind, out), [], dataset, "", trial)
 
 
 def _take_published(
@@ -113,6 +133,7 @@ def _take_published(
     sources: Path,
     for_training: bool,
     trial: Trial | None,
+    scope: Scope,
 ) -> dict[str, Any]:
     """Fetch, unpack and check a published dataset."""
     owner, files = files_of(name, params, sources)
@@ -121,10 +142,10 @@ def _take_published(
             ours = resolve_in_repo(sources / owner)
             require_writable(ours, str(files.source))
             fetch_repository(str(files.source).removeprefix(HUB), ours)
-        source, found = _find(owner, files, sources)
+        source, found = _find(owner, files, sources, scope)
     reader = reader_class(params.kind)(name, params.kind, source)
     reader = replace(reader, record=reader.choose(params))
-    report = validate(reader, files.verify)
+    report = validate(reader, files.verify, scored_only=scope == "scored")
     for archive in found.spare if found and report.faults["missing"] else ():
         print(
             f"note: {archive.path} is not read, since its folders are there unpacked. If it has "
@@ -151,7 +172,9 @@ def _locked(name: str, sources: Path) -> AbstractContextManager[bool]:
     return locked(folder, wait=True)
 
 
-def _gather(name: str, params: WithFiles, sources: Path) -> tuple[Path, Discovery | None]:
+def _gather(
+    name: str, params: WithFiles, sources: Path, scope: Scope
+) -> tuple[Path, Discovery | None]:
     """Return the folder with what the user's source has; without a source, what was unpacked."""
     source, folder = given_source(name, params.source, sources), unpacked_folder(name, sources)
     if source is None:
@@ -166,10 +189,14 @@ def _gather(name: str, params: WithFiles, sources: Path) -> tuple[Path, Discover
         )
     found.require_usable()
     require_readable(found, every_file=False)
+    if scope == "scored":
+        found = without_packed_training(found, folder)
     return assemble(found, params.kind, folder)
 
 
-def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Discovery | None]:
+def _find(
+    name: str, params: PublishedParams, sources: Path, scope: Scope
+) -> tuple[Path, Discovery | None]:
     """Return the folder with the published layout, and what the source has.
 
     The folder is the user's, or is unpacked from the user's archives or from those that we fetch.
@@ -178,15 +205,19 @@ def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Disc
         UserError: something is missing that only a person can fetch, or that could not be fetched.
     """
     reader, ours = reader_class(params.kind), resolve_in_repo(sources / name)
-    folder, found = _gather(name, params, sources)
+    folder, found = _gather(name, params, sources, scope)
     source = found.source if found else None
     existing = found.parts() if found else set(reader.layout.locate(folder))
-    missing = reader.layout.lacking(existing)
+    layout = reader.layout
+    if scope == "scored":
+        layout = replace(layout, groups=tuple(filterfalse(is_of_training, layout.groups)))
+    missing = layout.lacking(existing)
     if not missing:
         for remark in found.remarks() if found else ():
             print(f"note: {remark}")
         return folder, found
     wanted = [file for file in reader.files if not set(file.parts) <= existing]
+    wanted = [file for file in wanted if scope == "all" or not is_of_training(file.parts)]
     listed = "".join(
         f"  {file.file}{' (optional)' if file.optional else ''}\n    from {file.url or file.page}\n"
         for file in wanted
@@ -234,7 +265,7 @@ def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Disc
         except UserError as error:
             print(f"{name}: {error.what}")
             _take_copies(params.kind, file.parts, ours, manual)
-    return _find(name, params, sources)
+    return _find(name, params, sources, scope)
 
 
 def _take_parts(file: PublishedFile, paths: Sequence[str], folder: Path, manual: str) -> None:
@@ -296,7 +327,7 @@ def require_faultless(source: Path, kept: Path | None = None) -> Checked:
 
 
 def _take_folder(
-    name: str, params: FolderParams, out: Path, sources: Path, trial: Trial | None
+    name: str, params: FolderParams, out: Path, sources: Path, trial: Trial | None, scope: Scope
 ) -> dict[str, Any]:
     """Check a user's folder as `losh check-data` does.
 
@@ -304,7 +335,7 @@ def _take_folder(
         UserError: the folder is missing, or has faults, which are printed first.
     """
     with _locked(name, sources):
-        source, found = _gather(name, params, sources)
+        source, found = _gather(name, params, sources, scope)
     if not (found or is_assembled(source)):
         raise UserError(
             f"the folder of {name} is missing",
@@ -329,7 +360,8 @@ def _take_folder(
     }
     if counts := _without_footage(source, len(checked.videos)):
         dataset |= {"complete": False, MISSING: counts}
-    return _write(out, reader, reader.videos(), dataset, text, trial)
+    videos = [video for video in reader.videos() if scope == "all" or video.split != "train"]
+    return _write(out, reader, videos, dataset, text, trial)
 
 
 def missing_videos(raw: Path) -> dict[str, dict[str, int]]:
@@ -375,7 +407,7 @@ def _write(
     (out / "record.json").unlink(missing_ok=True)
     if reader.record is not None:
         write_json(out / "record.json", reader.record)
-    expressions = reader.expressions()
+    expressions = reader.expressions() if videos else []
     if trial:
         videos, dataset = trial.take(videos, expressions, out), dataset | {"complete": False}
     versions = video_versions(reader.root, videos)
@@ -389,7 +421,7 @@ def _write(
         ([getattr(expression, column) for column in columns] for expression in expressions),
         columns,
     )
-    if (boxes := reader.boxes()) is not None:
+    if videos and (boxes := reader.boxes()) is not None:
         with atomic_write(out / "boxes.json") as part:
             part.write_text(json.dumps(boxes, separators=(",", ":")), encoding="utf-8")
     about = {"name": reader.name, "kind": reader.kind, "protocol": reader.protocol}

@@ -99,16 +99,23 @@ class Report:
         }
 
 
-def validate(reader: DatasetReader, verify: str) -> Report:
+def validate(reader: DatasetReader, verify: str, scored_only: bool = False) -> Report:
     """Check a source folder.
 
     `verify` is `names` (that files exist and are not empty) or `decode` (every frame and mask is
-    read as well, on all cores or a cluster).
+    read as well, on all cores or a cluster). With `scored_only`, the split train is passed over.
 
     Raises:
         UserError: a table or masks that are not as published, or no video at all.
     """
-    listed, expressions = reader.videos(), reader.expressions()
+    listed, expressions, expected = reader.videos(), reader.expressions(), dict(reader.counts)
+    if scored_only:
+        splits = {video.split for video in listed}
+        listed = [video for video in listed if video.split != "train"]
+        expressions = [one for one in expressions if one.split != "train"]
+        for what in reader.counts:  # a count without a split's name includes train
+            if (of := what.split()[0]) == "train" or ("train" in splits and of not in splits):
+                del expected[what]
     videos = [video for video in listed if video.media.exists()]
     if not videos:
         what = f"{reader.root} has none of the {len(listed)} videos of {reader.kind}"
@@ -117,7 +124,7 @@ def validate(reader: DatasetReader, verify: str) -> Report:
         folder = listed[0].media.parent
         there = ", ".join(names_in(folder)[:5]) or "nothing"
         raise UserError(f"{what}: {folder} has {there}", f"It should have {listed[0].media.name}")
-    report = Report(reader.name, verify, dict(reader.counts), getattr(reader, "release", ""))
+    report = Report(reader.name, verify, expected, getattr(reader, "release", ""))
     names, listed_names = {v.video for v in videos}, {v.video for v in listed}
     described = [expression for expression in expressions if expression.video in names]
     noun = "images" if reader.protocol == "refcoco" else "videos"
