@@ -8,14 +8,18 @@ from pathlib import Path
 import pytest
 from dvc.utils.hydra import apply_overrides
 from fixtures.repository import default_params
+from fixtures.tiny_training import tiny_params
 
 from losh.checks import building
 from losh.checks.advice import advising
 from losh.checks.check import check_inputs, require_runnable
 from losh.core.configuration import load_params, parse_yaml, read_yaml
 from losh.core.dotted import as_options, with_values
+from losh.core.params.risks import risk_notes
 from losh.errors import UserError
+from losh.networks.losh.checkpoint import build_model, save_model
 from losh.networks.losh.text_encoder import EMBEDDED
+from losh.train.building import model_config
 
 
 @pytest.fixture
@@ -91,3 +95,45 @@ def test_dvc_reads_an_option_as_its_value(value, tmp_path):
     (path := tmp_path / "params.yaml").write_text("a: {b: 0}")
     apply_overrides(path, shlex.split(as_options({"a.b": value}))[1:])
     assert read_yaml(path) == {"a": {"b": value}}
+
+
+@pytest.fixture
+def fine_tuning(check):
+    """Commit the parameters that start from a file of another backbone and other queries."""
+    theirs = tiny_params(model__base="sgmg", model__backbone__motion_channels=0)
+    model = build_model(theirs.model, theirs.pipeline)
+    save_model(Path("start.safetensors"), model, model_config(theirs, 4))
+    values = with_values(theirs.by_section(), {"train.start_from": "start.safetensors"})
+
+    def run(changes):
+        Path("params.yaml").write_text(json.dumps(with_values(values, changes)))
+        git = "git -c user.name=t -c user.email=t@example.invalid"
+        subprocess.run(f"{git} commit -qam Recipe", shell=True, check=True)
+        with advising(require_runnable):
+            check_inputs(load_params())
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("changes", "advice"),
+    [
+        ({"model.backbone.name": "resnet50"}, {"model.backbone.name": "video_swin"}),
+        ({"model.backbone.embed_dim": 16}, {"model.backbone.embed_dim": 8}),
+        ({"sgmg.num_queries": 7}, {"sgmg.num_queries": 3}),
+    ],
+)
+def test_the_advice_keeps_a_start_that_the_user_has_named(changes, advice, fine_tuning):
+    with pytest.raises(UserError) as refusal:
+        fine_tuning(changes)
+    assert f"`{as_options(advice)}`" in str(refusal.value)
+
+
+@pytest.mark.parametrize(
+    ("without", "warns"), [(["base.backbone"], True), (["base.queries"], False)]
+)
+def test_it_warns_if_a_published_backbone_is_left_random(without, warns):
+    start = {"train__start_from": "start.pth", "train__start_without": without}
+    notes = risk_notes(tiny_params(model__backbone__name="video_swin_t", **start))
+    assert len(notes) == warns
+    assert all("random" in x and "model.backbone.checkpoint=torchvision" in x for x in notes)

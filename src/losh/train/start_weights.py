@@ -183,7 +183,8 @@ def _fitting_weights(
     match_cross_blocks(model, [name for name in state if not _is_of(name, without)])
     current = model.state_dict(keep_vars=True)
     changes = _changes(config, params)
-    sizes = "; ".join(_said(k, *changes[k]) for k in changes if k not in (_CHECKPOINT, _ENCODER))
+    changes = {key: changes[key] for key in changes if key not in (_CHECKPOINT, _ENCODER)}
+    sizes = "; ".join(_said(key, *values) for key, values in changes.items())
     if is_resized:
         without = without + [
             x for parts in _misfits(state, current, without).values() for x in parts
@@ -194,7 +195,8 @@ def _fitting_weights(
         {k: x for k, x in weights.items() if _is_of(k, without) or not _is_of(k, others)}
         for weights in (state, current)
     )
-    _require_fitting_weights(path, state, current, without, sizes)
+    own = {key: there for key, (there, _) in changes.items() if key != _MOTION}
+    _require_fitting_weights(path, state, current, without, sizes, own)
     taken = {name: x for name, x in state.items() if name in current and not _is_of(name, without)}
     return taken, without, sizes
 
@@ -264,6 +266,11 @@ def _leaving_out(params: Params, part: str) -> Settings:
     return {"train.start_without": [*params.train.start_without, part]}
 
 
+def _ways(params: Params, keeping: Settings, leaving: Settings) -> list[Settings]:
+    """Order two fixes. A start that the user has named is kept whole, if that is possible."""
+    return [leaving, keeping] if params.train.start.is_embedded else [keeping, leaving]
+
+
 def _said(key: str, there: Any, here: Any) -> str:
     return f"{key} {there}, and params.yaml has {here}"
 
@@ -283,7 +290,10 @@ def _require_fitting_parameters(
             advice, fixes = ADVICE, [{key: values[0]}, _NO_START]
             if key.startswith("model.backbone."):
                 advice += f". To take the rest of it, add {_BACKBONE} to train.start_without"
-                fixes.insert(0, _leaving_out(params, _BACKBONE))
+                there = _network(config["model"], config["pipeline"])
+                own = {k: x for k, x in there.items() if _is_of(k, ["model.backbone"])}
+                del own[_CHECKPOINT]
+                fixes[:1] = _ways(params, own, _leaving_out(params, _BACKBONE))
             raise UserError(
                 f"train.start_from: {path} was trained with {_said(key, *values)}", advice, *fixes
             )
@@ -304,8 +314,7 @@ def _require_fitting_parameters(
             f"the backbone of {path} was not made from these weights",
             f"To use them, add {_BACKBONE} to train.start_without. To use the start's backbone, "
             f"set {_CHECKPOINT} to null",
-            _leaving_out(params, _BACKBONE),
-            {_CHECKPOINT: None},
+            *_ways(params, {_CHECKPOINT: None}, _leaving_out(params, _BACKBONE)),
         )
 
 
@@ -342,8 +351,7 @@ def _require_same_text_encoder(
         f"{_ENCODER} names {ours}, but train.start_from would replace its weights: the text "
         f"encoder of {path} was made from {other}",
         f"To use {ours}, add {_TEXT} to train.start_without. To use the start's encoder, {keep}",
-        _leaving_out(params, _TEXT),
-        {_ENCODER: theirs},
+        *_ways(params, {_ENCODER: theirs}, _leaving_out(params, _TEXT)),
     )
 
 
@@ -379,12 +387,14 @@ def _require_fitting_weights(
     current: Mapping[str, Tensor],
     without: list[str],
     sizes: str,
+    own: Settings,
 ) -> None:
     """Refuse new, removed and resized weights that `without` does not name; say how to name them.
 
     Args:
         state, current: the weights of the file and of the model.
         sizes: the parameters that differ, in words.
+        own: the file's values of them.
     """
     names = state.keys() | current.keys()
     for part in without:
@@ -407,7 +417,7 @@ def _require_fitting_weights(
     raise UserError(
         f"train.start_from: {path} does not fit this model ({listed}){cause}",
         f"To start without these parts, set train.start_without to [{', '.join(without + parts)}]",
-        {"train.start_without": without + parts},
+        *filter(None, [own, {"train.start_without": without + parts}]),
     )
 
 

@@ -38,6 +38,13 @@ def risks(params: Params) -> Iterator[tuple[str, Settings]]:
     has_start = train.start.file and not train.start.is_embedded
     if model.has_own_base or (has_start and "base.backbone" not in train.start_without):
         return
+    is_published = not (model.backbone.is_frozen or model.backbone.own_weights == "embedded")
+    if has_start and is_published and model.backbone.checkpoint is None:
+        yield (
+            f"train.start_without leaves the start's backbone out, so {model.backbone.name} begins "
+            "with random weights",
+            {"model.backbone.checkpoint": model.backbone.own_weights},
+        )
     if model.backbone.checkpoint is None or model.backbone.is_frozen:
         part = "backbone's adapter" if model.backbone.is_frozen else "backbone"
         if train.backbone_learning_rate == 0:
