@@ -39,6 +39,7 @@ from losh.networks.losh.structures import (
     Tokens,
     VideoFeats,
 )
+from losh.train.optimizers import make_optimizer
 from losh.train.trainer import Trainer
 from losh.train.training import train
 
@@ -121,6 +122,18 @@ def test_tokens_of_a_map_keep_each_cells_padding():
     x = pad.flatten(0, 1)[:, None, ::4, ::4].float()
     tokens = Tokens.of_map(x, VideoFeats([], [], [], pad))
     assert torch.equal(tokens.pad, tokens.x[..., 0] > 0) and torch.equal(*tokens.maps(tokens.x), x)
+
+
+@pytest.mark.parametrize(
+    ("base", "given", "rate"),
+    [("own_base", None, 1e-5), ("own_base", 1e-3, 1e-3), ("sgmg", None, 1e-3)],
+)
+def test_null_is_the_embedded_encoders_rate_only_for_that_encoder(base, given, rate):
+    params = params_of(model__base=base, train__text_encoder_learning_rate=given)
+    groups = make_optimizer(losh.build_network(params), params.train).param_groups
+    assert [group["lr"] for group in groups if group["name"] == "text_encoder"] == [rate]
+    same_training = params.by_section() == params_of(model__base=base).by_section()
+    assert same_training == (rate == 1e-3)
 
 
 def test_groups_go_by_identity_and_a_frozen_text_encoder_stays_in_eval_mode():

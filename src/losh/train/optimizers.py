@@ -10,6 +10,8 @@ from torch import nn
 from torch.optim import AdamW, Muon, Optimizer
 
 from losh.core.params import TrainParams
+from losh.core.params.training import PRETRAINED_TEXT_RATE
+from losh.networks.losh.own_encoders import OwnTextEncoder
 from losh.networks.losh.streams import TwoStreams
 
 WIDE = 64
@@ -49,9 +51,12 @@ def make_optimizer(model: TwoStreams, params: TrainParams) -> Optimizer:
     """
     layers = (one for one in model.modules() if isinstance(one, nn.Linear))
     wide = {one.weight for one in layers if min(one.weight.shape) >= WIDE}
+    has_own_encoder = any(isinstance(one, OwnTextEncoder) for one in model.modules())
     members, matrices = [], list[nn.Parameter]()
     for name, parameters in model.parameter_groups().items():
         rate = group_rate(name, params)
+        if name == "text_encoder" and has_own_encoder and not params.has_text_rate:
+            rate = PRETRAINED_TEXT_RATE  # null goes by model.text_encoder, which it ignores
         for parameter in parameters:
             parameter.requires_grad_(rate > 0 and parameter.requires_grad)
         trained = [parameter for parameter in parameters if parameter.requires_grad]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +30,7 @@ from losh.core.params.section import Conflict, Fraction, NotNegative, Section, e
 from losh.core.params.short_text import ShortTextParams
 from losh.core.params.start import EMBEDDED_START, RELEASED
 from losh.core.params.training import (
+    TEXT_RATE,
     AugmentationParams,
     ColourParams,
     ConsistencyParams,
@@ -106,16 +108,20 @@ class Params(Section):
     def by_section(self) -> dict[str, Any]:
         """Return all values as in params.yaml: section -> key -> value."""
         values = self.model_dump()
+        if self.model.has_own_base and not self.train.has_text_rate:  # its network decides
+            values["train"][TEXT_RATE] = None
         return values | values.pop("pipelines")
 
-    @model_validator(mode="before")
+    @model_validator(mode="wrap")
     @classmethod
-    def _text_rate_suits_the_encoder(cls, values: Any) -> Any:
+    def _text_rate_suits_the_encoder(cls, values: Any, build: Callable[[Any], Params]) -> Params:
         match values:
             case {"model": {"text_encoder": name}, "train": {"text_encoder_learning_rate": None}}:
-                rate = {"text_encoder_learning_rate": usual_text_rate(name)}
-                return {**values, "train": {**values["train"], **rate}}
-        return values
+                train = {**values["train"], TEXT_RATE: usual_text_rate(name)}
+                params = build({**values, "train": train})
+                params.train.model_fields_set.discard(TEXT_RATE)
+                return params
+        return build(values)
 
     @field_validator("datasets", mode="before")
     @classmethod

@@ -22,6 +22,7 @@ from losh.core.params.section import (
 )
 from losh.core.params.start import Start
 
+TEXT_RATE = "text_encoder_learning_rate"
 EMBEDDED_TEXT_RATE, PRETRAINED_TEXT_RATE = 1e-3, 1e-5
 """At the first, roberta-base gives all words one vector after 24 steps. The second is that of
 ReferFormer."""
@@ -339,6 +340,11 @@ class TrainParams(Section):
     def start(self) -> Start:
         """What `start_from` means."""
         return Start(self.start_from)
+
+    @property
+    def has_text_rate(self) -> bool:
+        """Whether `text_encoder_learning_rate` was given, and does not stand for null."""
+        return TEXT_RATE in self.model_fields_set
 
     @property
     def kept_epochs(self) -> range:
