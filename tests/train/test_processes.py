@@ -96,6 +96,18 @@ def test_slow_curves_and_saves_are_no_stall(tiny_data: Path, tmp_path: Path):
 
 
 @pytest.mark.integration
+@pytest.mark.integration
+def test_two_processes_with_a_counter_write_a_lost_last_model(tiny_data: Path, tmp_path: Path):
+    brief = {"train__epochs": 1, "train__steps_per_epoch": 1, "train__validation_fraction": 0}
+    env = {"LOSH_PROCESSES": "2", "LOSH_STALL_LIMIT": "60", "COUNT_STEPS": "1"}
+    finished(start_training(tmp_path, tiny_data, brief, **env))
+    (last,) = tmp_path.glob("scratch/train/*/last.safetensors")
+    before = last.read_bytes()
+    last.unlink()
+    finished(start_training(tmp_path, tiny_data, brief, **env))
+    assert last.read_bytes() == before
+
+
 def test_a_launcher_imports_no_network():
     code = "import runpy, sys; [*map(runpy.run_path, sys.argv[1:])]; print(*sys.modules)"
     scripts = (ROOT / f"stages/{name}.py" for name in ("train", "evaluate"))

@@ -102,9 +102,10 @@ def _run_training(
             trainer.finish_epoch()
         if not params.trial:  # its few steps only measure the time
             _require_kept_steps(trainer)
-        if is_main and not folder.last.exists():
-            with trainer.with_exported_weights():
-                task.save(folder.last)
+        if not processes.main_sees(folder.last):
+            with trainer.with_exported_weights():  # in all processes, which may exchange values
+                if is_main:
+                    task.save(folder.last)
     if not is_main:
         return {}
     record_left_out(options.datasets, root, out)
