@@ -4,6 +4,7 @@ import json
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,15 @@ from fixtures.tiny_training import ROOT, tiny_params
 from losh.train import monitor, training
 from losh.train.curves import write_curves, write_step_curves
 from losh.train.monitor import Monitor
+
+WATCHED_TRAINING = """
+import contextlib, io, pathlib, subprocess
+from losh.train.monitor import Monitor
+
+with contextlib.redirect_stdout(said := io.StringIO()):
+    Monitor(9, [{"step": 1, "loss/total": 0.123456}], pathlib.Path("metrics/live"))
+subprocess.run(said.getvalue().partition("curves: ")[2], shell=True, check=True, cwd="/")
+"""
 
 
 def curve(live, name):
@@ -84,3 +94,21 @@ def test_dvc_draws_them_and_misses_them_in_no_commit(tmp_path, monkeypatch):
     assert "errors" not in shown
     assert sorted(Path(name).stem for name in shown["data"]) == ["hours_left", "total"]
     assert not subprocess.check_output(["git", "status", "--porcelain"])
+
+
+@pytest.mark.integration
+def test_a_temporary_copy_prints_the_command_that_draws_its_curves(tmp_path, monkeypatch, capsys):
+    stage = {"cmd": f"{sys.executable} train.py", "always_changed": True}
+    plots = [
+        x for x in yaml.safe_load((ROOT / "dvc.yaml").read_text())["plots"] if "live" in str(x)
+    ]
+    (tmp_path / "dvc.yaml").write_text(yaml.safe_dump({"plots": plots, "stages": {"train": stage}}))
+    (tmp_path / "train.py").write_text(WATCHED_TRAINING)
+    shutil.copy(ROOT / ".gitignore", tmp_path)
+    user = "git config user.name x && git config user.email x@example.com"
+    start = f"git init -q && {user} && dvc init -q && git add -A && git commit -qm start"
+    subprocess.run(f"{start} && dvc exp run --temp", shell=True, check=True, cwd=tmp_path)
+    assert "0.123456" in (tmp_path / "dvc_plots/index.html").read_text()
+    monkeypatch.chdir(tmp_path)
+    Monitor(9, [], Path("metrics/live"))
+    assert not capsys.readouterr().out

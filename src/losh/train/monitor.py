@@ -1,12 +1,14 @@
 """Show a training while it runs: DVCLive's files by step, and a line per epoch."""
 
 import os
+import shlex
 import time
 from collections import defaultdict
 from datetime import timedelta
 from pathlib import Path
 from statistics import fmean
 
+from losh.core.runtime.files import project_folder
 from losh.train.curves import is_of_last_layer, open_live
 
 _MOST_STEPS = 50
@@ -42,6 +44,10 @@ class Monitor:
         self._losses: dict[str, list[float]] = defaultdict(list)
         self._clock: list[tuple[int, float]] = []
         self._write(points)
+        if out is not None and (project := project_folder()) != Path.cwd():
+            show = ["--cd", Path.cwd(), "plots", "show", out / "plots", "-o", project / "dvc_plots"]
+            command = shlex.join(["dvc", *map(str, show)])
+            print(f"train: runs in a temporary copy. To draw its curves: {command}", flush=True)
 
     def is_due(self, step: int) -> bool:
         """Whether a point is logged after this step, counted from 1. All processes agree."""
