@@ -3,6 +3,7 @@
 import errno
 import os
 import re
+import resource
 import shutil
 import sys
 import traceback
@@ -23,6 +24,8 @@ OUT_OF_MEMORY = re.compile(
 """How PyTorch, CUDA's libraries, OpenCV and the system say it: they raise no MemoryError."""
 _NO_ENGINE = "unable to find an engine"
 """PyTorch says this of a convolution whose workspace did not fit, but for other causes too."""
+_NO_PRIMITIVE = re.compile("could not (create|execute) a (primitive|memory)(?! desc)")
+"""oneDNN names no cause. Under a limit of the address space, it could not map its kernels."""
 _OF_A_GPU = re.compile(f"CUDA|HIP|MPS|cuDNN|cuFFT|{_NO_ENGINE}")
 _LOST_WORKER = re.compile(r"DataLoader worker \(pid.*(killed by signal|exited unexpectedly)")
 AFTER_A_KILL = (
@@ -88,6 +91,9 @@ def is_out_of_memory(error: BaseException) -> bool:
     if _NO_ENGINE in str(error) and torch and torch.cuda.is_initialized():
         free, total = torch.cuda.mem_get_info()
         return free < total / 10
+    if _NO_PRIMITIVE.search(str(error)):
+        limits = map(resource.getrlimit, (resource.RLIMIT_AS, resource.RLIMIT_DATA))
+        return any(soft != resource.RLIM_INFINITY for soft, _ in limits)
     return isinstance(error, MemoryError) or bool(OUT_OF_MEMORY.search(str(error)))
 
 

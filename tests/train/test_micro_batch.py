@@ -226,6 +226,19 @@ def test_the_libraries_words_for_a_lack_of_memory(message, free, expected, monke
     assert micro_batch.is_out_of_memory(RuntimeError(message)) == expected
 
 
+@pytest.mark.parametrize(
+    ("what", "limit", "expected"),
+    [
+        ("a primitive", 2**32, True),
+        ("a primitive", -1, False),
+        ("a primitive descriptor", 9, False),
+    ],
+)
+def test_onednn_lacks_memory_under_a_limit_of_the_address_space(what, limit, expected, monkeypatch):
+    monkeypatch.setattr("resource.getrlimit", lambda _: (limit, -1))
+    assert micro_batch.is_out_of_memory(RuntimeError(f"could not create {what}")) == expected
+
+
 @pytest.mark.integration
 def test_validation_halves_its_batch_and_loses_no_sample(tiny_data, tmp_path, monkeypatch, capsys):
     whole, seen = Predictor.run, []
