@@ -55,7 +55,7 @@ FREE = (
     "train.min_steps_per_epoch",  # null: one pass over the data, as published
     "train.keep_every",  # only keeps more files
     "evaluate.write_masks",  # only writes another file
-    "evaluate.published_map",  # only printed
+    *("evaluate.published_map", "evaluate.published_j_and_f"),  # only printed
     *("evaluate.epoch", "evaluate.short_side", "evaluate.long_side"),  # null: as trained
     "train.augmentation.pairs.",  # off unless a recipe of JHMDB's halves sets it
     "model.backbone.stages",  # null: all that the base takes, as published
@@ -169,7 +169,8 @@ def test_a_header_gives_the_matched_control_and_says_why_the_bases_recipe_is_non
     sibling, said, command = re.search(r"# (\w+) also differs in (.*?)\..*\n# +(.*)", text).groups()
     ours, theirs = (flat(as_written(resolved(recipe))) for recipe in (name, sibling))
     assert sibling in (name.removeprefix("losh_"), name.replace("losh_", "mttr_"))
-    others = {key for key in ours if ours[key] != theirs[key] and not key.startswith(OF_LOSH)}
+    compared = (key for key in ours if not key.startswith((*OF_LOSH, "evaluate.published_")))
+    others = {key for key in compared if ours[key] != theirs[key]}
     words = {"milestones": "schedule", "batch_size": "batch size", "augmentation": "augmentation"}
     assert {words.get(key.split(".")[1], key) for key in others} == set(said.split(" and "))
     assert f"    {command}\n" in (ROOT / "docs/datasets.md").read_text("utf-8")
@@ -179,12 +180,39 @@ def test_a_header_gives_the_matched_control_and_says_why_the_bases_recipe_is_non
     assert not (control.model.short_stream or control.model.blocks_inside or control.flow_datasets)
 
 
-def test_the_released_mttr_is_scored_on_jhmdb_alone_as_after_its_training():
-    params, trained = resolved("score_mttr_on_jhmdb"), resolved("mttr_a2d_to_jhmdb")
-    assert params.datasets == {"jhmdb_sentences": trained.datasets["jhmdb_sentences"]}
+@pytest.mark.parametrize(
+    ("base", "data", "score"),
+    [
+        *(("mttr", "jhmdb", 0.392), ("referformer", "jhmdb", 0.422), ("sgmg", "jhmdb", 0.444)),
+        *(("referformer", "davis", 0.611), ("sgmg", "davis", 0.619)),
+    ],
+)
+def test_a_released_file_is_scored_on_one_dataset_as_after_its_training(base, data, score):
+    source, name, key = {
+        "jhmdb": ("a2d", "jhmdb_sentences", "published_map"),
+        "davis": ("youtube_vos", "refer_davis17", "published_j_and_f"),
+    }[data]
+    params, trained = resolved(f"score_{base}_on_{data}"), resolved(f"{base}_{source}_to_{data}")
+    assert params.datasets == {name: trained.datasets[name]}
     assert params.frames == trained.frames and params.train.epochs == 0
-    published = {"published_map": {"jhmdb_sentences": 0.392}}
-    assert params.evaluate == trained.evaluate.model_copy(update=published)
+    published = (getattr(trained.evaluate, key) or {}) | {name: score}
+    assert params.evaluate == trained.evaluate.model_copy(update={key: published})
+
+
+def test_a_recipe_has_the_published_j_and_f_of_its_own_model_alone():
+    found = {
+        name: recipe_values(name, RECIPES)["evaluate"]["published_j_and_f"] for name in TRAINED
+    }
+    assert {name: [*scores.values()] for name, scores in found.items() if scores} == {
+        "mttr_refer_youtube_vos": [0.5532],
+        "mttr_youtube_vos_to_davis": [0.5532],
+        "referformer_joint": [0.626],
+        "referformer_refer_youtube_vos": [0.594],
+        "referformer_refer_youtube_vos_scratch": [0.56],
+        "referformer_youtube_vos_to_davis": [0.594],
+        "sgmg_refer_youtube_vos": [0.62],
+        "sgmg_youtube_vos_to_davis": [0.62, 0.619],
+    }
 
 
 def test_the_recipe_for_videos_has_the_defaults_of_predict(tmp_path, monkeypatch):

@@ -49,9 +49,16 @@ def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) 
     overlaps = [row.overlap for row in result.rows if row.overlap is not None]
     scores = result.metrics | {"samples": len(overlaps), "skipped": len(result.skipped)}
     scores |= _marks(setup, result.rows) | subset_mark(setup, result, name)
-    published, ours = (setup.params.published_map or {}).get(name), scores.get("map_all_queries")
-    if published is not None and ours is not None:
-        scores[PUBLISHED] = f"mAP {100 * ours:.1f} here, {100 * published:.1f} published"
+    as_in_papers = scores.get("davis_unsupervised", {}).get("mean", scores)
+    if beside := [
+        f"{title} {100 * ours:.1f} here, {100 * published[name]:.1f} published"
+        for title, published, ours in (
+            ("mAP", setup.params.published_map, scores.get("map_all_queries")),
+            ("J&F", setup.params.published_j_and_f, as_in_papers.get("j_and_f")),
+        )
+        if published and name in published and ours is not None
+    ]:
+        scores[PUBLISHED] = "; ".join(beside)
     scores["scored_samples"] = _name_scored(setup.store, result.rows)
     table = setup.out / "expressions.csv"
     write_rows(table, result.rows)

@@ -34,6 +34,7 @@ _PLAIN = {
     "write_masks": False,
     "epoch": None,
     "published_map": None,
+    "published_j_and_f": None,
 }
 """What does not concern the start's scores."""
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 import torch
-from fixtures.dataset_fixtures import make_refer_youtube_vos, one_line_error
+from fixtures.dataset_fixtures import MAKERS, make_refer_youtube_vos, one_line_error
 from fixtures.small_models import small_released
 from fixtures.tiny_training import ROOT, changed, prepare_dataset, tiny_params
 
@@ -15,6 +15,7 @@ from losh.bases.released.formats import FORMATS
 from losh.checks.check import import_released
 from losh.checks.stage_needs import require_scored_model
 from losh.core.configuration import check_params
+from losh.core.dotted import value_at
 from losh.core.recipes import recipe_values
 from losh.data.datasets.reader import reader_class
 from losh.evaluate.evaluation import evaluate
@@ -104,3 +105,20 @@ def test_the_published_size_is_scored_and_has_no_mark(tmp_path):
 
     assert scored() == scored(short_side=360, long_side=640)
     assert scored(short_side=320, long_side=576)[0] == "an input of 320 by at most 576 px"
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("kind", "more", "key"),
+    [
+        ("refer_youtube_vos", {"valid_masks": "expressions"}, "j_and_f"),
+        ("refer_davis17", {}, "davis_unsupervised.mean.j_and_f"),
+    ],
+)
+def test_the_published_j_and_f_stands_beside_ours(kind, more, key, untrained, tmp_path):
+    source = MAKERS[kind](tmp_path / "source", train=1, num_frames=3, **more)
+    prepare_dataset(tmp_path, data := tmp_path / "data", "tiny", kind, source)
+    options = tiny_params(evaluate__published_j_and_f={"tiny": 0.611}).evaluate
+    scores = evaluate("tiny", options, data, tmp_path / "metrics", untrained)
+    ours = 100 * value_at(scores, key)
+    assert scores["beside_published"] == f"J&F {ours:.1f} here, 61.1 published"

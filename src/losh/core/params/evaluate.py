@@ -78,6 +78,8 @@ class EvaluateParams(Section):
     """Write the scored masks to data/evaluate/DATASET/masks.zip. It has the benchmark's layout."""
     published_map: dict[str, Fraction] | None = None
     """Published mAP by dataset name, from 0 to 1, to print beside the result."""
+    published_j_and_f: dict[str, Fraction] | None = None
+    """Published J&F by dataset name, from 0 to 1, to print beside the result."""
     on_error: OnError
     """Stop at an unreadable sample, or skip it."""
 

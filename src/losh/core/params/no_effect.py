@@ -18,7 +18,8 @@ NAMED = 3
 """Most keys that a note names."""
 WITHOUT_TRAINING = ("model.base", "train.start_from", "train.epochs", "train.datasets")
 """Of the sections model and train, these are read even then."""
-WITHOUT_A_MODEL = {"trivial", "pictures", "write_masks", "published_map", "on_error"}
+_PUBLISHED = ("published_map", "published_j_and_f")
+WITHOUT_A_MODEL = {"trivial", "pictures", "write_masks", *_PUBLISHED, "on_error"}
 """The keys of the section evaluate that are read where given masks are scored."""
 _SINGLE_FRAMES = {"moving_shapes", "a2d_sentences", "jhmdb_sentences", "jhmdb_pairs"}
 """Kinds of datasets whose samples have one annotated frame."""
@@ -112,8 +113,9 @@ def _of_datasets(params: Params) -> Iterator[_Rule]:
             yield (f"{key}.seed",), "the scored frames are the published ones"
         if getattr(dataset, "train_pairs", None) == 0:
             yield (f"{key}.same_action",), f"{key}.train_pairs is 0"
-    for name in (params.evaluate.published_map or {}).keys() - params.datasets.keys():
-        yield (f"evaluate.published_map.{name}",), f"datasets has no {name}"
+    for key in _PUBLISHED:
+        for name in (getattr(params.evaluate, key) or {}).keys() - params.datasets.keys():
+            yield (f"evaluate.{key}.{name}",), f"datasets has no {name}"
     if all(one.kind.startswith("jhmdb") for one in params.datasets.values()):
         yield ("short_text.prefer_published",), "JHMDB has no published short texts"
         yield ("evaluate.trivial",), "no trivial predictor is scored on JHMDB"
