@@ -216,6 +216,31 @@ def report(
 
 
 @app.command()
+def score(
+    model: Annotated[
+        list[str],
+        typer.Option(
+            help="as in `losh predict`, or a commit, a released checkpoint, or a folder or zip of "
+            "masks; once for each"
+        ),
+    ],
+    folder: Annotated[
+        Path | None,
+        typer.Argument(help="of your own data (default: the datasets of params.yaml)"),
+    ] = None,
+    out: Annotated[
+        list[Path] | None,
+        typer.Option("--out", "-o", help="all tables as .csv, or the main one as .md or .tex"),
+    ] = None,
+    overwrite: Overwrite = False,
+) -> None:
+    """Score any models on today's labels, in one table."""
+    from losh.experiments.score.command import score_models
+
+    score_models(folder, model, out or (), overwrite)
+
+
+@app.command()
 def summary(
     brief: Annotated[bool, typer.Option("--brief", help="the main scores, on one screen")] = False,
 ) -> None:

@@ -9,7 +9,8 @@ from tabulate import tabulate
 from losh.core.configuration import load_params
 from losh.core.params import Params
 from losh.core.runtime.git import text_at
-from losh.evaluate.main_scores import BRIEF, GIVEN, main_keys, marks_of, parts_of
+from losh.evaluate.main_scores import BRIEF, GIVEN, SUBMISSION, main_keys, marks_of, parts_of
+from losh.networks.losh.header import config_of
 from losh.report.control import EFFECTS, Control, recorded_control
 from losh.report.dataset import Workspace
 from losh.report.provenance import Provenance
@@ -61,10 +62,16 @@ def print_summary(brief: bool = False) -> None:
         brief: only the main scores; those of one dataset fit a screen of 80 x 24.
     """
     params = load_params()
-    model = params.zero_shot_model or ("LoSh" if params.model.short_stream else params.model.base)
+    model = params.zero_shot_model or _network_name(params)
     effects, text = text_at(None, EFFECTS), Path("params.yaml").read_text(encoding="utf-8")
     training, provenance = Workspace().training(), Provenance()
-    for dataset, scores in recorded_scores().items():
+    recorded = recorded_scores()
+    for dataset, scores in recorded.items():
+        if not scores["samples"] and SUBMISSION in scores:
+            print(
+                f"\n{dataset}: the score comes from the benchmark's server; {scores[SUBMISSION]}."
+            )
+            continue
         print(
             f"\n{dataset}: {scores['samples']} samples"
             + (f", {scores['skipped']} skipped" if scores["skipped"] else "")
@@ -108,11 +115,20 @@ def print_summary(brief: bool = False) -> None:
     if brief:
         print(f"  {'losh summary':33}all scores")
     experiment = {f"dvc exp run -S {_change(params)}": "change a parameter; then `losh compare`"}
-    for where, what in (NEXT | experiment).items():
+    has_samples = any(scores["samples"] for scores in recorded.values())
+    places = {key: x for key, x in NEXT.items() if has_samples or not key.startswith("data/")}
+    for where, what in (places | experiment).items():
         print(f"  {where:32} {what}")
     page = Path("metrics/report/index.html")
     if page.is_file():
         print(f"\nthe whole report, to open in a browser: {page}")
+
+
+def _network_name(params: Params) -> str:
+    """Name the scored network; where nothing is trained, by its file and not by the recipe."""
+    file = None if params.train.epochs else params.train.start.file
+    model = (config_of(file) if file else {}).get("model", params.model.model_dump())
+    return "LoSh" if model.get("short_stream") else model.get("base", params.model.base)
 
 
 def _change(params: Params) -> str:

@@ -22,6 +22,8 @@ from losh.evaluate.oracles import GROUPS, OUTCOMES
 DRAWS = 10_000
 SEED = 0
 CONFIDENCE = 0.95
+FEWEST_CLIPS = 8
+"""From fewer clips or recordings there is no interval, since it would be much too narrow."""
 DRAWN_AT_ONCE = 2_000_000  # clips: the tables of a step stay under 50 MB
 SAMPLE = ["video", "expression_set", "expression_id", "frame"]
 """Columns of expressions.csv that identify a sample."""
@@ -103,7 +105,7 @@ def _samples(table: pd.DataFrame) -> list[tuple[str, ...]]:
 
 
 def _intervals(tables: list[pd.DataFrame], keys: Iterable[str]) -> dict[str, Interval]:
-    """Bootstrap scores, of two tables their differences; nothing with fewer than two clips."""
+    """Bootstrap scores, of two tables their differences; none from a handful of clips."""
     # Scores of the same clips share the draws, which are most of the work.
     by_clips: dict[tuple[str, ...], dict[str, np.ndarray]] = {}
     for key in keys:
@@ -112,8 +114,7 @@ def _intervals(tables: list[pd.DataFrame], keys: Iterable[str]) -> dict[str, Int
             by_clips.setdefault(tuple(sums[0].index), {})[key] = np.hstack(sums)
     intervals = {}
     for clips, scores in by_clips.items():
-        sources = _sources(tables, clips)
-        if len({*map(tuple, sources or clips)}) < 2:
+        if _are_few(clips, sources := _sources(tables, clips)):
             continue
         drawn = drawn_sums(np.hstack(list(scores.values())), sources)
         ends = np.cumsum([columns.shape[1] for columns in scores.values()])[:-1]
@@ -122,6 +123,16 @@ def _intervals(tables: list[pd.DataFrame], keys: Iterable[str]) -> dict[str, Int
             if not np.isnan(means).any():  # a drawn test set may miss all clips of a part
                 intervals[key] = percentile_interval(means)
     return intervals
+
+
+def has_few_clips(table: pd.DataFrame) -> bool:
+    """Whether a table of samples has too few clips or recordings for an interval."""
+    clips = [*table["video"].unique()]
+    return _are_few(clips, _sources([table], clips))
+
+
+def _are_few(clips: Sequence[str], sources: list[list[str]] | None) -> bool:
+    return len({name for names in sources for name in names} if sources else clips) < FEWEST_CLIPS
 
 
 def _sources(tables: list[pd.DataFrame], clips: Sequence[str]) -> list[list[str]] | None:

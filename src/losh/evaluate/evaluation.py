@@ -108,7 +108,7 @@ def evaluate(
 def score_model(data: DatasetSetup, request: Request) -> Scored:
     """Score a model or given masks and, if asked, the weights before training."""
     if request.masks:
-        return _score_given(data, request, request.masks)
+        return _score_given(replace(data, submits=False), request, request.masks)
     setup, result = score_masks(data, request, model := request.segmenter(data))
     if data.params.untrained and request.start and model.network and request.config.get(FINE_TUNED):
         # For the windows that the training gave them.

@@ -10,6 +10,7 @@ BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box
 SUBSET, GIVEN, VARIANT, LOWERED = "subset", "given_masks", "scored_with", "out_of_memory"
 GAPS, ASSUMED, NO_OBJECT = "missing_masks", "assumes", "without_object"
 PUBLISHED, MODEL_LABELS, REFUSED = "beside_published", "model_labelled", "refused"
+SUBMISSION = "submission"
 ABSENT_SAMPLES = "absent_samples"
 """How many annotated frames of a user's folder were scored against an empty truth."""
 ABSENT_FRAMES = "left_out_frames"
@@ -26,6 +27,7 @@ MARKS = {
     ABSENT_FRAMES: "leave out {}",
     MODEL_LABELS: "measure agreement with a model, not accuracy: {}",
     PUBLISHED: "stand beside a published one: {}",
+    SUBMISSION: "lack that of the benchmark's server: {}",
 }
 """Keys of texts in metrics/eval/D.json and metrics/main/D.json -> what "The scores ..." are."""
 

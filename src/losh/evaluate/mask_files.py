@@ -21,6 +21,7 @@ from PIL import Image
 from losh.core.media.images import open_image
 from losh.core.reuse.digests import files_below, remembered
 from losh.core.runtime.files import OpenFiles, add_to_zip, atomic_write
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.limits import check_size
 from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError, reason
@@ -28,6 +29,7 @@ from losh.evaluate.run_lengths import decode_run_lengths, read_run_lengths
 
 MASKS_ZIP = "masks.zip"
 """In data/evaluate/D, with `evaluate.write_masks`."""
+SUBMISSION_ZIP = "submission.zip"
 LAYOUT = "VIDEO/EXPRESSION/FRAME.png"
 _FOLDERS = {"youtube_vos": "Annotations/", "davis": "expressions/"}
 _PALETTE = [label * step % 256 for label in range(256) for step in (203, 89, 47)]
@@ -118,9 +120,9 @@ def merge_submissions(parts: Iterable[Path], path: Path) -> None:
     opened.cache_clear()
 
 
-def masks_digest(path: Path) -> str:
+def masks_digest(path: Path, scratch: Path = SCRATCH) -> str:
     """Digest a zip or folder of masks; only files that may have changed are read again."""
-    with remembered(path) as digests:
+    with remembered(path, scratch) as digests:
         return digests.of(files_below(path, ["."]))
 
 

@@ -79,7 +79,7 @@ class WholeVideos(Protocol):
 
     def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol."""
-        if not setup.model:  # given masks are not submitted, so only those with a truth are needed
+        if not setup.submits:
             private = [name for name, row in setup.store.videos.items() if not row["annotated"]]
             has_truth = ~expressions["video"].isin(private) & (expressions["instance"] != "")
             expressions = expressions[has_truth]

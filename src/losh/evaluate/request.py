@@ -85,7 +85,12 @@ class Request:
         if self.masks:  # how their files are named is told from all videos and sentences together
             tables = data.store.root / "index.json", data.root / "short_text" / f"{data.name}.csv"
             fills_gaps = params.on_error == "skip"
-            return [shared, masks_digest(self.masks), [*map(content_digest, tables)], fills_gaps]
+            return [
+                shared,
+                masks_digest(self.masks, self.scratch),
+                [*map(content_digest, tables)],
+                fills_gaps,
+            ]
         names = [name for config in configs for name in _tokenizer_of(config)]
         settings = None
         if kind_of(self.model, params).runs_tool:

@@ -21,6 +21,7 @@ from losh.evaluate.main_scores import (
     MODEL_LABELS,
     PUBLISHED,
     REFUSED,
+    SUBMISSION,
     VARIANT,
     main_scores,
     marks_of,
@@ -28,17 +29,17 @@ from losh.evaluate.main_scores import (
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.evaluate.metric_names import column_of
 from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, Result
-from losh.evaluate.subset import subset_mark
+from losh.evaluate.subset import subset_marks
 from losh.inference.cached_features import UncachedSize
 
 
-def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) -> dict[str, Any]:
-    """Write the scores, tables, plots and pictures of dataset `name`; return the scores."""
+def scores_of(setup: DatasetSetup, result: Result, name: str) -> dict[str, Any]:
+    """Return a result's scores, with the marks that a reader must know of."""
     for why in result.skipped[:10]:
         print(f"skipped: {why}")
-    overlaps = [row.overlap for row in result.rows if row.overlap is not None]
-    scores = result.metrics | {"samples": len(overlaps), "skipped": len(result.skipped)}
-    scores |= _marks(setup, result.rows) | subset_mark(setup, result, name)
+    count = sum(row.overlap is not None for row in result.rows)
+    scores = result.metrics | {"samples": count, "skipped": len(result.skipped)}
+    scores |= _marks(setup, result.rows) | subset_marks(setup, result, name)
     as_in_papers = scores.get("davis_unsupervised", {}).get("mean", scores)
     if beside := [
         f"{title} {100 * ours:.1f} here, {100 * published[name]:.1f} published"
@@ -49,6 +50,13 @@ def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) 
         if published and name in published and ours is not None
     ]:
         scores[PUBLISHED] = "; ".join(beside)
+    return scores
+
+
+def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) -> dict[str, Any]:
+    """Write the scores, tables, plots and pictures of dataset `name`; return the scores."""
+    scores = scores_of(setup, result, name)
+    overlaps = [row.overlap for row in result.rows if row.overlap is not None]
     scores["scored_samples"] = _name_scored(setup.store, result.rows)
     table = setup.out / "expressions.csv"
     write_rows(table, result.rows)
@@ -78,7 +86,10 @@ def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) 
     summary = rounded(scores)
     write_json(metrics / "eval" / f"{name}.json", summary)
     write_json(metrics / "main" / f"{name}.json", main_scores(name, summary))
-    print(f"evaluate: wrote the scores of {len(overlaps)} samples to {metrics}/eval/{name}.json")
+    if overlaps or SUBMISSION not in scores:
+        print(
+            f"evaluate: wrote the scores of {len(overlaps)} samples to {metrics}/eval/{name}.json"
+        )
     for mark in marks_of(summary):
         print(f"note: the scores of {name} {mark}")
     return summary

@@ -205,6 +205,8 @@ class DatasetSetup:
     processes: Processes
     out: Path
     """The folder data/evaluate/D."""
+    submits: bool = field(default=True, kw_only=True)
+    """Whether a benchmark's submission is written. Without it, only public masks count."""
 
     @property
     def name(self) -> str:

@@ -4,19 +4,45 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.files import read_json, write_json
+from losh.data.clips.samples import read_expressions
+from losh.data.datasets.sources import MISSING
 from losh.data.sample_digest import LEFT_OUT, left_out
-from losh.evaluate.main_scores import SUBSET, main_scores
+from losh.evaluate.main_scores import SUBMISSION, SUBSET, main_scores
+from losh.evaluate.mask_files import SUBMISSION_ZIP
 from losh.evaluate.setup import DatasetSetup, Result
+from losh.evaluate.videos import SERVERS
 
 
-def subset_mark(setup: DatasetSetup, result: Result, name: str) -> dict[str, str]:
-    """Say what was not scored or trained on: missing videos, and what `on_error: skip` left out."""
+def subset_marks(setup: DatasetSetup, result: Result, name: str) -> dict[str, str]:
+    """Say what was not scored, trained on or submitted: missing and skipped videos."""
+    marks = _submission_mark(setup, result, name)
+    if marks and all(row.overlap is None for row in result.rows):
+        return marks
     parts = [f"{len(result.skipped)} sample(s) skipped"] if result.skipped else []
     parts += left_out(setup.root, name, setup.store.index, of_training=False)
     if (record := setup.root / "model" / LEFT_OUT).is_file():
         for dataset, lines in read_json(record, "dvc repro train").items():
             parts += [line if dataset == name else f"in {dataset}, {line}" for line in lines]
-    return {SUBSET: ", ".join(parts)} if parts else {}
+    return marks | ({SUBSET: ", ".join(parts)} if parts else {})
+
+
+def _submission_mark(setup: DatasetSetup, result: Result, name: str) -> dict[str, str]:
+    if not (setup.out / SUBMISSION_ZIP).is_file():
+        return {}
+    table, (_, only) = (
+        read_expressions(setup.root / "short_text" / f"{name}.csv"),
+        SERVERS[setup.protocol],
+    )
+    missing = setup.store.index.get(MISSING, {})
+    splits = {only} if only else {*table["split"], *missing} - {"train"}
+    lacking = {*table["video"][table["split"].isin(splits)]} - {row.video for row in result.rows}
+    if lacking or splits & missing.keys():
+        return {SUBMISSION: _incomplete(name, "it lacks videos that the benchmark lists")}
+    return {SUBMISSION: f"upload data/evaluate/{name}/{SUBMISSION_ZIP} to get it"}
+
+
+def _incomplete(name: str, why: str) -> str:
+    return f"do not upload data/evaluate/{name}/{SUBMISSION_ZIP}, which is incomplete: {why}"
 
 
 def mark_trial(
@@ -30,5 +56,7 @@ def mark_trial(
     if scores and trial:
         parts = f"a trial on {trial} videos of each split", scores.get(SUBSET)
         scores = scores | {SUBSET: ", ".join(filter(None, parts))}
+        if SUBMISSION in scores:
+            scores[SUBMISSION] = _incomplete(name, "this is a trial")
         write_json(metrics / "eval" / f"{name}.json", scores)
         write_json(metrics / "main" / f"{name}.json", main_scores(name, scores))

@@ -31,7 +31,7 @@ class Untrained:
 
         It gets the number of those `sampled_videos`, and the trained model's J&F in them.
         """
-        metrics = dict(self.metrics)
+        metrics, trained = dict(self.metrics), [row for row in trained if row.overlap is not None]
         for split in {row.split for row in trained if row.key not in self.rows}:
             if rows := [row for row in trained if row.split == split and row.key in self.rows]:
                 sample = {
@@ -49,10 +49,12 @@ class Untrained:
 
 @contextmanager
 def without_outputs(data: DatasetSetup) -> Iterator[DatasetSetup]:
-    """Yield a setup for scores alone: what a protocol writes, such as a submission, is dropped."""
+    """Yield a setup for scores alone; what a protocol writes is dropped."""
     params = data.params.model_copy(update={"trivial": False, "pictures": 0, "write_masks": False})
     with tempfile.TemporaryDirectory(dir=data.out, prefix=".") as folder:
-        yield replace(data, params=params, out=data.processes.gather(Path(folder))[0])
+        yield replace(
+            data, params=params, out=data.processes.gather(Path(folder))[0], submits=False
+        )
         data.processes.wait()
 
 

@@ -20,7 +20,7 @@ from losh.evaluate.davis import mean_scores
 from losh.evaluate.diagnostics import diagnostic_scores
 from losh.evaluate.instances import InstanceCounts
 from losh.evaluate.main_scores import ASSUMED, NO_OBJECT
-from losh.evaluate.mask_files import Submission, merge_submissions
+from losh.evaluate.mask_files import SUBMISSION_ZIP, Submission, merge_submissions
 from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.setup import (
     ExpressionRow,
@@ -38,29 +38,25 @@ SERVERS = {"youtube_vos": ("Annotations/", None), "mevis": ("", "valid")}
 def score_youtube_vos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
     """Write the submission zip, and score locally every expression whose masks are public.
 
-    No zip is written where nothing is for the server (MeViS without the split valid), nor of
-    given masks.
+    No zip is written where nothing is for the server (MeViS without the split valid).
     """
     processes, (folder, split) = setup.processes, SERVERS[setup.protocol]
     setup.masks.expect(expressions, label_maps=False)
     parts = [setup.out / f".part{rank}.zip" for rank in range(processes.world)]
     with atomic_write(parts[processes.rank]) as part, zipfile.ZipFile(part, "w") as archive:
         submitted = expressions["split"].isin([split] if split else expressions["split"])
-        submitted &= setup.model is not None
+        submitted &= setup.submits
         scorer = VideoScorer(setup, Submission(archive, folder))
         result = scorer.score(expressions.assign(submitted=submitted))
     processes.wait()
     scored = [row for row in result.rows if row.j is not None]
     if processes.is_main:
         if submitted.any():
-            merge_submissions(parts, setup.out / "submission.zip")
+            merge_submissions(parts, setup.out / SUBMISSION_ZIP)
         for path in parts:
             path.unlink()
-        if len(scored) < len(result.rows):
-            print(
-                f"{len(scored)} of {len(result.rows)} expressions have public masks and are scored "
-                f"here; the submission holds {f'those of {split}' if split else 'all of them'}"
-            )
+        if 0 < len(scored) < len(result.rows):
+            print(f"{len(scored)} of {len(result.rows)} expressions have public masks")
     by_split = {
         split: _metrics([row for row in scored if row.split == split])
         for split in sorted({row.split for row in scored})

@@ -46,6 +46,16 @@ def experiment_model(name: str) -> Path | None:
     return files.pop()
 
 
+def revision_model(rev: str, copy: Path) -> Path | None:
+    """Write the model file of a commit, branch or tag to `copy`; None if it is not at hand."""
+    from losh.experiments.runs import cached_output  # slow
+
+    if (data := cached_output(DEFAULT_MODEL, rev)) is None:
+        return None
+    copy.write_bytes(data)
+    return copy
+
+
 def _is_of_this_project(experiment: Reference) -> bool:
     from losh.experiments.identity import Origin  # slow, and most names are no experiment's
 

@@ -3,7 +3,6 @@
 import ast
 import hashlib
 import json
-import os
 import re
 import sys
 import time
@@ -16,6 +15,7 @@ from typing import Any, NamedTuple
 
 from losh.core.reuse.digests import SETTLED
 from losh.core.runtime.files import atomic_write, content_digest, folder_files
+from losh.core.runtime.layout import user_cache
 from losh.core.runtime.unrecorded import unrecorded
 
 _PRINTS = ("print", "tqdm.write", "bar.write", "warnings.warn")
@@ -73,8 +73,7 @@ def summary_of(path: str | Path) -> Summary:
 
 @cache
 def _summary(source: bytes) -> Summary:
-    home = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
-    kept = Path(home, "losh", "modules", hashlib.sha256(_VERSION + source).hexdigest())
+    kept = user_cache() / "modules" / hashlib.sha256(_VERSION + source).hexdigest()
     with suppress(OSError, ValueError, TypeError):
         return Summary(*json.loads(kept.read_bytes()))
     text, imports = program_text(source), []

@@ -1,5 +1,6 @@
 """Where the workflow's files are: around src/ in a clone, inside the package in a wheel."""
 
+import os
 from pathlib import Path
 
 PACKAGE = Path(__file__).parents[2]
@@ -15,6 +16,11 @@ SCRATCH = Path("scratch")
 DATA_METRICS = Path("metrics/data")
 """Holds a folder for each dataset, with the metrics of compute_flow and parse_text."""
 PARAMS = Path("params.yaml")
+
+
+def user_cache() -> Path:
+    """Return the folder for what is kept outside of any project."""
+    return Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "losh")
 
 
 def code_path(root: Path, name: str) -> Path:

@@ -22,6 +22,8 @@ class Plugin:
 
     commands: str = ""
     """A Typer app, whose commands `losh` gets."""
+    subject: str = ""
+    """Returns the kind of object that a sentence describes; `losh score` groups by it."""
     kinds: dict[str, dict[str, str]] = field(default_factory=dict)
     """Name of a `ModelKind` -> its parts."""
     trainings: dict[str, str] = field(default_factory=dict)

@@ -80,7 +80,7 @@ def download(
     `sources` is where users put datasets; `for_training`: it must have training videos.
     `watched` is the file in which `check` has written the version of the dataset's files.
     With `trial`, all files are checked, but later stages get only a few videos.
-    `scope`: the splits to prepare, unless `watched` names more; MovingShapes always has all.
+    `scope`: the splits to prepare, unless `watched` names more.
 
     Raises:
         UserError: files are still to be fetched by hand (which, from where, to where), an archive
@@ -89,7 +89,7 @@ def download(
     # The mark of a complete folder: an unfinished run must not leave an old one.
     (out / "dataset.json").unlink(missing_ok=True)
     if isinstance(params, MovingShapesParams):
-        return _generate(name, params, out, trial)
+        return _generate(name, params, out, trial, scope)
     version = version_of(name, params, sources)
     checked = _checked(version, watched, scope)
     if (scope := cast(Scope, checked.get(SPLITS, "all"))) == "none":
@@ -295,7 +295,7 @@ def _take_copies(kind: str, parts: Sequence[str], folder: Path, manual: str) -> 
 
 
 def _generate(
-    name: str, params: MovingShapesParams, out: Path, trial: Trial | None
+    name: str, params: MovingShapesParams, out: Path, trial: Trial | None, scope: Scope
 ) -> dict[str, Any]:
     """Generate MovingShapes, whose media lie in the raw folder itself."""
     from losh.data.moving_shapes.generate import generate  # other datasets need no generator
@@ -306,7 +306,8 @@ def _generate(
     report.expected = {"train videos": params.train_videos, "test videos": params.test_videos}
     dataset = {"media": "embedded"} | report.as_json()
     print(f"download: generated {params.train_videos} training and {params.test_videos} test clips")
-    return _write(out, reader, [video for video, _ in report.videos], dataset, report.text(), trial)
+    videos = [video for video, _ in report.videos if scope == "all" or video.split != "train"]
+    return _write(out, reader, videos, dataset, report.text(), trial)
 
 
 def require_faultless(source: Path, kept: Path | None = None) -> Checked:

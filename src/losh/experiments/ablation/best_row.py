@@ -63,7 +63,13 @@ def _way_to_use(runs: pd.DataFrame, params: dict[str, dict[str, Any]]) -> str:
         return ", but its model is not in this clone"
     run = here.loc[here["seed"].idxmin()]
     values, command = params[run["rev"]], [*command, run["experiment"]]
-    for key, usual in _OPTIONS.items():
-        if values.get(key, usual) != usual and (key != RULE or values[SWITCHES["short_stream"]]):
-            command += [f"--{key.partition('.')[2]}", str(values[key])]
+    command += predict_options(
+        values if values[SWITCHES["short_stream"]] else values | {RULE: "long"}
+    )
     return f": use it by `{shlex.join(command)}`"
+
+
+def predict_options(values: dict[str, Any]) -> list[str]:
+    """Return the options by which `losh predict` masks as these values, by dotted key, scored."""
+    changed = [key for key, usual in _OPTIONS.items() if values.get(key, usual) != usual]
+    return [word for key in changed for word in (f"--{key.partition('.')[2]}", str(values[key]))]

@@ -88,11 +88,12 @@ def differences(
             for revs in zip(pairs["rev"], pairs["rev_other"], strict=True)
         ]
         both = [pair for pair in tables if all(table is not None for table in pair)]
-        interval, covered = _unpaired_interval(pairs, score), " unpaired"
+        interval, covered, is_few = _unpaired_interval(pairs, score), " unpaired", False
         if both:
             mine, others = (pd.concat(side, ignore_index=True) for side in zip(*both, strict=True))
             interval = bootstrap.paired_intervals(mine, others, [score]).get(score)
             covered = f" of {len(both)} of {len(gains)} seeds" if len(both) < len(gains) else ""
+            is_few = bootstrap.has_few_clips(mine)
         compared = pd.concat([side[side["seed"].isin(pairs["seed"])] for side in (ours, theirs)])
         by_seed = stats.t.ppf(0.975, len(gains) - 1) * gains.sem() if len(gains) > 1 else math.nan
         low, high = interval or (math.nan, math.nan)
@@ -102,6 +103,8 @@ def differences(
         bounds = mean - half, mean + half
         text = gain_text(mean, p_value, interval, covered)
         tests = [p_value, low, high, covered if interval else "", is_significant(p_value, interval)]
+        if is_few:  # seeds alone would call a gain significant that other clips may reverse
+            text, tests = f"{mean:+.3f} (too few clips for a test)", [*[math.nan] * 3, "", False]
         if caveat := _caveat(compared):  # the tests would credit the row with that
             text, tests = f"{mean:+.3f} ({markdown_text(caveat)})", [*[math.nan] * 3, "", False]
         same_code = not other_code(compared)
