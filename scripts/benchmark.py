@@ -8,7 +8,7 @@
 Prints a Markdown table. Weights and inputs are random. Every case is a process of its own, so that
 its peak memory is its own. `--other PATH` measures another checkout of this repository as well: its
 src and params.yaml, by this same script. The cases of a base pipeline take turns, so that a busy
-machine slows them alike; ratios are medians over the turns.
+machine slows them alike; ratios are medians over the turns. One thread is timed in CPU seconds.
 
 Small is the model of params.yaml. Published is Video-Swin-T, RoBERTa-base and the published widths:
 at 160 x 288 a process holds up to 6 GB. Full is the same at 360 x 640; on a CUDA device it runs,
@@ -199,12 +199,14 @@ def answer(case: Case) -> None:
     for function in functions.values():
         function()
     print("null", file=answers, flush=True)
+    is_serial = device.type == "cpu" and case.threads == 1
+    clock = time.process_time if is_serial else time.perf_counter
     for line in sys.stdin:
-        began = time.perf_counter()
+        began = clock()
         functions[line.strip()]()
         if device.type == "cuda":
             torch.cuda.synchronize()
-        print(time.perf_counter() - began, file=answers, flush=True)
+        print(clock() - began, file=answers, flush=True)
     memory = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024
     if device.type == "cuda":
         memory = torch.cuda.max_memory_allocated()

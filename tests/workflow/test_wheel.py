@@ -181,7 +181,8 @@ def test_a_project_reproduces_experiments_and_follows_an_upgrade(wheel, tmp_path
 @pytest.mark.slow
 @pytest.mark.weekly
 def test_one_step_matches_the_released_codes_with_other_versions(other_python):
-    files = "tests/bases/test_parity.py", "tests/core/media/test_decoding.py"
+    files = ["tests/bases/test_parity.py", "tests/core/media/test_decoding.py"]
+    files += ["tests/networks/test_products.py"]
     command = [other_python, "-m", "pytest", "-p", "no:cacheprovider", "-rs", *files]
     variables = {name: value for name, value in os.environ.items() if "PYTEST" not in name}
     done = subprocess.run(command, cwd=ROOT, env=variables, capture_output=True, text=True)

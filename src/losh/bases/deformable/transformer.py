@@ -21,6 +21,7 @@ from torch import Tensor, nn
 from losh.core.params import DeformableParams
 from losh.networks.losh.layers import Attention, feed_forward
 from losh.networks.losh.structures import Tokens, tensor_like
+from losh.networks.products import with_fast_products
 
 
 def valid_parts(pad: Tensor, shapes: Sequence[tuple[int, int]]) -> Tensor:
@@ -159,6 +160,7 @@ class DeformableEncoderLayer(nn.Module):
         self.norm2 = nn.LayerNorm(width)
         self.dropout = nn.Dropout(params.dropout)
         _xavier(self.linear1, self.linear2)
+        with_fast_products(self)
 
     def forward(self, x: Tensor, tokens: Tokens) -> Tensor:
         """[M, S, C] -> the same shape; `tokens.extra` are `valid_parts` and `cell_centres`."""
@@ -185,6 +187,7 @@ class DeformableDecoderLayer(nn.Module):
         self.norm3 = nn.LayerNorm(width)
         self.dropout = nn.Dropout(params.dropout)
         _xavier(self.linear1, self.linear2, self.self_attn.out_proj)
+        with_fast_products(self)
 
     def forward(
         self, x: Tensor, query_pos: Tensor, reference: Tensor, memory: Tensor, tokens: Tokens

@@ -38,6 +38,7 @@ from losh.networks.losh.structures import (
 )
 from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.weights import text_weights
+from losh.networks.products import with_fast_products
 
 
 class RVOSPipeline(nn.Module, ABC):
@@ -105,7 +106,8 @@ class RVOSPipeline(nn.Module, ABC):
 
     def make_backbone(self, model: ModelParams) -> Backbone:
         """Make the visual backbone with its pretrained weights."""
-        return build_backbone(model.backbone, model.backbone.levels(self.params))
+        backbone = build_backbone(model.backbone, model.backbone.levels(self.params))
+        return with_fast_products(backbone)
 
     def checkpoint_blocks(self) -> None:
         """Make what needs most memory run again in the backward pass, see `recompute`."""

@@ -16,6 +16,7 @@ from torch.utils.checkpoint import checkpoint
 
 from losh.core.params import PipelineParams
 from losh.networks.losh.structures import Tokens
+from losh.networks.products import with_fast_products
 from losh.nn import Attention as PlainAttention
 
 
@@ -40,6 +41,7 @@ class EncoderLayer(nn.Module):
         self.norm1 = nn.LayerNorm(width)
         self.norm2 = nn.LayerNorm(width)
         self.dropout = nn.Dropout(params.dropout)
+        with_fast_products(self)
         xavier_matrices(self)
 
     def forward(self, x: Tensor, tokens: Tokens) -> Tensor:
@@ -63,6 +65,7 @@ class DecoderLayer(nn.Module):
         self.norm2 = nn.LayerNorm(width)
         self.norm3 = nn.LayerNorm(width)
         self.dropout = nn.Dropout(params.dropout)
+        with_fast_products(self)
 
     def forward(
         self, x: Tensor, query_pos: Tensor, memory: Tensor, memory_pos: Tensor, pad: Tensor

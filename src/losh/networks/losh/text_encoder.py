@@ -22,6 +22,7 @@ from torch.nn.utils.rnn import pad_sequence
 from losh.errors import UserError, first_line
 from losh.networks.losh.structures import TextFeats
 from losh.networks.pretrained.weights import Weights, find_weights
+from losh.networks.products import with_fast_products
 
 # transformers takes seconds to import, and a training on cached features never needs it.
 if TYPE_CHECKING:
@@ -106,7 +107,7 @@ class TextEncoder(nn.Module):
         else:
             config = AutoConfig.for_model(**source) if isinstance(source, dict) else source
             model = with_pooler(pooled, _model_class(config).from_config, config)
-        self.model = model
+        self.model = with_fast_products(model)
         self.pooled = pooled
         self.width: int = model.config.hidden_size
         self.frozen = True

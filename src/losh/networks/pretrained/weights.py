@@ -72,6 +72,8 @@ class Weights:
         Raises:
             UserError: see `load`; or weights are missing, which transformers would draw at random.
         """
+        from losh.networks.products import with_fast_products
+
         # Without use_kernels=False, transformers 5.27 downloads compiled code while it runs.
         options |= {"dtype": "float32", "output_loading_info": True, "use_kernels": False}
         say_waiting(f"loading {Path(self.name).name}")
@@ -87,7 +89,7 @@ class Weights:
         for name, weight in model.named_parameters():
             if not weight.detach().sum().isfinite():  # a detector would then find "no object"
                 raise self._error(f"has broken weights ({name} is not finite)", "Name other ones")
-        return model.to(device).eval()
+        return with_fast_products(model).to(device).eval()
 
     def _error(self, what: str, advice: str) -> UserError:
         return UserError(f"{self.key}{': ' if self.key else ''}{self.name} {what}", advice)

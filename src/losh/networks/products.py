@@ -1,0 +1,139 @@
+"""Large float32 matrix products by oneDNN, on the CPUs where PyTorch's usual MKL is slow.
+
+MKL uses AVX-512 only on Intel's processors; oneDNN, which PyTorch also holds, uses it on all. The
+choice depends on the processor and on shapes, never on a timing, so a run repeats to the byte.
+"""
+
+from functools import cache, reduce
+from pathlib import Path
+from typing import Any, TypeVar
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor, nn
+
+WIDE = 2**18
+"""Weights of one layer from which a network is worth it; the default's largest has 2**16."""
+LEAST_ROWS, LEAST_WORK = 16, 2**22
+"""Rows and multiply-adds below which MKL is as fast."""
+BLOCK = 4096
+"""Most rows that oneDNN gets at once, unless a layer has `few_shapes`."""
+
+Network = TypeVar("Network", bound=nn.Module)
+
+
+def with_fast_products(network: Network, few_shapes: bool = False) -> Network:
+    """Turn the plain linear layers of a wide network into `Linear`, in place, and return it.
+
+    Their parameters, names and hooks stay.
+
+    Args:
+        few_shapes: its inputs have a handful of sizes, so their rows need no padding.
+    """
+    layers = [one for one in network.modules() if type(one) in (nn.Linear, Linear)]
+    if any(one.in_features * one.out_features >= WIDE for one in layers):
+        for layer in layers:
+            layer.__class__, layer.few_shapes = Linear, few_shapes
+    return network
+
+
+class Linear(nn.Linear):
+    """`nn.Linear`, whose large products go to oneDNN where that is faster."""
+
+    few_shapes = False
+
+    def forward(self, input: Tensor) -> Tensor:
+        """[..., in_features] -> [..., out_features]."""
+        weight = self.weight
+        if not _suits_onednn(input, weight):
+            return F.linear(input, weight, self.bias)
+        rows = _Product.apply(input.flatten(0, -2), weight, self.bias, self.few_shapes)
+        return rows.unflatten(0, input.shape[:-1])
+
+
+@cache
+def is_mkl_slow() -> bool:
+    """Whether this is an AMD processor with AVX-512, under Linux."""
+    info = Path("/proc/cpuinfo")
+    has_both = torch.backends.mkl.is_available() and torch.backends.mkldnn.is_available()
+    is_wide = torch.backends.cpu.get_cpu_capability() == "AVX512"
+    return has_both and is_wide and info.exists() and "AuthenticAMD" in info.read_text()
+
+
+def _suits_onednn(x: Tensor, weight: Tensor) -> bool:
+    """Whether a product is large, in float32, and run eagerly on such a CPU.
+
+    Compilers, tracers, FLOP counters and `torch.func` must see the operator that they know.
+    """
+    return (
+        not torch.compiler.is_compiling()
+        and type(x) is Tensor
+        and x.is_cpu
+        and is_mkl_slow()
+        and not torch.jit.is_tracing()
+        and type(weight) in (nn.Parameter, Tensor)
+        and x.dtype == weight.dtype == torch.float32
+        and x.layout == weight.layout == torch.strided
+        and x.numel() >= max(LEAST_ROWS * weight.shape[1], LEAST_WORK / len(weight))
+        and x.shape[-1] == weight.shape[1]
+        and torch.backends.mkldnn.enabled
+        and not torch.is_autocast_enabled("cpu")
+        and not torch._C._len_torch_dispatch_stack()
+        and not torch._C._are_functorch_transforms_active()
+    )
+
+
+class _Product(torch.autograd.Function):
+    """x W^T + b for x [M, K] and W [N, K]; oneDNN's operator has no gradient of its own."""
+
+    @staticmethod
+    def forward(ctx: Any, x: Tensor, weight: Tensor, bias: Tensor | None, whole: bool) -> Tensor:
+        for_x, for_weight = ctx.needs_input_grad[:2]
+        ctx.save_for_backward(x if for_weight else None, weight if for_x else None)
+        return _onednn(x, weight, bias) if whole else _by_blocks(x, weight, bias)
+
+    @staticmethod
+    def backward(ctx: Any, *grads: Tensor) -> tuple[Tensor | None, ...]:
+        (x, weight), (grad,) = ctx.saved_tensors, grads
+        # A gradient that is differentiated again needs the usual operators.
+        is_plain = torch.is_grad_enabled() or torch._C._are_functorch_transforms_active()
+        for_x = for_weight = None
+        if weight is not None:
+            for_x = grad @ weight if is_plain else _by_blocks(grad, weight.T)
+        if x is not None:
+            for_weight = grad.T @ x if is_plain else _weight_gradient(grad, x)
+        return for_x, for_weight, grad.sum(0) if ctx.needs_input_grad[2] else None, None
+
+
+def _onednn(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
+    # The operator that torch.compile emits. The public way, `to_mkldnn`, copies every tensor.
+    return torch.ops.mkldnn._linear_pointwise(x, weight, bias, "none", [], "")
+
+
+def _blocks(x: Tensor) -> list[Tensor]:
+    """Split rows into blocks, and pad the last with zeros, by at most an eighth of all rows.
+
+    oneDNN keeps 0.6 MB of code for each shape, up to 1024 of them. So it gets only few shapes.
+    """
+    *blocks, last = x.split(BLOCK)
+    step = 2 ** (min(len(x), BLOCK).bit_length() - 1) // 8
+    missing = -len(last) % max(step, LEAST_ROWS)
+    return [*blocks, torch.cat([last, last.new_zeros(missing, x.shape[1])]) if missing else last]
+
+
+def _by_blocks(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
+    blocks = _blocks(x)
+    if len(blocks) == 1:  # detached, since autograd forbids changing a view in place
+        return _onednn(blocks[0], weight, bias)[: len(x)].detach()
+    out = x.new_empty(len(x), len(weight))
+    for rows, block in zip(out.split(BLOCK), blocks, strict=True):
+        rows.copy_(_onednn(block, weight, bias)[: len(rows)])
+    return out
+
+
+def _weight_gradient(grad: Tensor, x: Tensor) -> Tensor:
+    """Return grad^T x. oneDNN copies its first factor to transpose it, so that is the narrower."""
+    if grad.shape[1] > x.shape[1]:
+        return _weight_gradient(x, grad).T
+    parts = (_onednn(a.T, b.T) for a, b in zip(_blocks(grad), _blocks(x), strict=True))
+    return reduce(Tensor.add_, parts)

@@ -1,0 +1,144 @@
+"""Linear layers that multiply by oneDNN behave as PyTorch's own. Any x86 CPU runs these tests."""
+
+import copy
+import pickle
+
+import pytest
+import torch
+from torch import nn
+from torch.utils.checkpoint import checkpoint
+from torch.utils.flop_counter import FlopCounterMode
+
+from losh.networks import products
+from losh.networks.products import BLOCK, Linear, with_fast_products
+
+pytestmark = pytest.mark.skipif(not torch.backends.mkl.is_available(), reason="needs an x86 CPU")
+
+
+@pytest.fixture(autouse=True)
+def shapes(monkeypatch):
+    """Take the CPU for one where MKL is slow; return the shapes that oneDNN gets."""
+    seen, usual = [], products._onednn
+
+    def noting(x, weight, *rest):
+        seen.append((*x.shape, len(weight)))
+        return usual(x, weight, *rest)
+
+    monkeypatch.setattr(products, "is_mkl_slow", lambda: True)
+    monkeypatch.setattr(products, "_onednn", noting)
+    return seen
+
+
+def networks(few_shapes=False):
+    torch.manual_seed(0)
+    layers = nn.Linear(256, 1024), nn.SiLU(inplace=True), nn.Linear(1024, 96, bias=False)
+    plain = nn.Sequential(*layers)
+    return plain, with_fast_products(copy.deepcopy(plain), few_shapes)
+
+
+def gradients(network, x, run=lambda network, x: network(x)):
+    x = x.detach().requires_grad_()
+    out = run(network, x)
+    trained = [one for one in network.parameters() if one.requires_grad]
+    return out, *torch.autograd.grad(out.sin().sum(), [x, *trained])
+
+
+def assert_close(found, expected):
+    for one, other in zip(found, expected, strict=True):
+        torch.testing.assert_close(one, other, rtol=0, atol=1e-5 * other.abs().max().item())
+
+
+@pytest.mark.parametrize("few_shapes", [False, True])
+@pytest.mark.parametrize("rows", [(64,), (3, 67), (BLOCK + 37,)])
+def test_outputs_and_gradients_are_those_of_the_plain_layers(shapes, rows, few_shapes):
+    plain, fast = networks(few_shapes)
+    x = torch.randn(256, *rows).movedim(0, -1)
+    assert_close(gradients(fast, x), gradients(plain, x))
+    assert len(shapes) >= 6
+    with torch.inference_mode():
+        predicted = fast(x)
+    assert torch.equal(predicted, fast(x))
+
+
+def test_frozen_weights_checkpoints_and_second_derivatives():
+    (plain, fast), x = networks(), torch.randn(70, 256)
+
+    def slope(network, x):
+        return torch.autograd.grad(network(x).square().sum(), x, create_graph=True)[0]
+
+    assert_close(gradients(fast, x, slope), gradients(plain, x, slope))
+    again = gradients(fast, x, lambda *call: checkpoint(*call, use_reentrant=False))
+    assert all(map(torch.equal, again, gradients(fast, x)))
+    for network in (plain, fast):
+        network[0].weight.requires_grad_(False)
+    assert_close(gradients(fast, x), gradients(plain, x))
+
+
+def test_many_sizes_give_onednn_few_shapes(shapes):
+    layer = with_fast_products(nn.Linear(512, 512)).requires_grad_(False)
+    for rows in range(BLOCK // 2, 3 * BLOCK, 251):
+        layer(torch.zeros(rows, 512))
+    assert 0 < len(set(shapes)) <= 12
+
+
+def test_small_products_other_types_and_other_processors_keep_their_kernel(shapes, monkeypatch):
+    (plain, fast), x = networks(), torch.randn(64, 256)
+    for small in (x[0], x[:0], x[:15]):
+        assert torch.equal(fast(small), plain(small))
+    with torch.autocast("cpu", torch.bfloat16):
+        assert torch.equal(fast(x), plain(x))
+    with pytest.raises(RuntimeError, match="cannot be multiplied"):
+        fast(torch.randn(64, 300))
+    assert torch.equal(fast.double()(x.double()), plain.double()(x.double()))
+    monkeypatch.setattr(products, "is_mkl_slow", lambda: False)
+    assert torch.equal(fast.float()(x), plain.float()(x))
+    assert not shapes
+
+
+def test_weights_hooks_and_copies_stay(shapes):
+    (plain, fast), x, calls = networks(), torch.randn(64, 256), []
+    torch.testing.assert_close(fast.state_dict(), plain.state_dict(), rtol=0, atol=0)
+    for other in (copy.deepcopy(fast), pickle.loads(pickle.dumps(fast))):
+        assert torch.equal(other(x), fast(x)) and type(other[0]) is Linear
+    plain[0].register_forward_hook(lambda *call: calls.append(call[2].shape))
+    weight = plain[0].weight
+    with_fast_products(plain)(x)
+    assert calls == [(64, 1024)] and plain[0].weight is weight
+
+
+@pytest.mark.filterwarnings("ignore")  # the tracer is deprecated
+def test_compilers_tracers_and_counters_see_the_usual_operator(shapes):
+    (plain, fast), x = networks(), torch.randn(64, 256)
+    free = ({0: torch.export.Dim("rows")},)
+    for other in (
+        torch.compile(fast, backend="eager", fullgraph=True),
+        torch.export.export(fast, (x,), dynamic_shapes=free).module(),
+        torch.jit.trace(fast, x, check_trace=False),
+        torch.fx.symbolic_trace(fast),
+    ):
+        assert torch.equal(other(x), plain(x))
+    assert_close(torch.func.vmap(fast)(x[None]), plain(x[None]))
+    with FlopCounterMode(display=False) as counter:
+        fast(x)
+    assert counter.get_total_flops() == 2 * 64 * 1024 * (256 + 96) and not shapes
+
+
+@pytest.mark.parametrize("base", ["mttr", "referformer", "sgmg"])
+def test_the_default_sizes_stay_plain_and_the_published_ones_do_not(base):
+    from fixtures.repository import ROOT
+
+    from losh.core.configuration import check_params, parse_yaml
+    from losh.networks.losh.checkpoint import build_model
+
+    def changed():
+        params = check_params(raw)
+        layers = build_model(params.model, params.pipeline).named_modules()
+        return {name for name, one in layers if isinstance(one, Linear)}
+
+    raw = parse_yaml((ROOT / "recipes/moving_shapes.yaml").read_text())
+    raw["model"]["base"] = base
+    assert not changed()
+    raw["model"]["backbone"] |= {"embed_dim": 96, "checkpoint": None}
+    raw[base] |= {"d_model": 256, "ffn_dim": 2048}
+    for end in ("0.attn.qkv", "encoder.0.linear1", "decoder.0.linear1"):
+        assert any(name.replace(".layers", "").endswith(end) for name in changed()), end
