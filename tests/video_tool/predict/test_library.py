@@ -60,10 +60,10 @@ def test_an_opened_photo_gives_the_masks_of_its_path(model, frames, orientation,
         assert np.array_equal(model.segment(photo, "the red car"), by_path) and by_path.any()
 
 
-def photo(frame, path, has_size):
+def photo(frame, path, has_size, orientation=6):
     """Save an upright frame as a phone does: turned, with a tag that turns it back."""
     stored, exif = Image.fromarray(frame).rotate(90, expand=True), Image.Exif()
-    exif[ExifTags.Base.Orientation] = 6
+    exif[ExifTags.Base.Orientation] = orientation
     if has_size:
         tags = ExifTags.Base.ExifImageWidth, ExifTags.Base.ExifImageHeight
         exif[ExifTags.IFD.Exif] = dict(zip(tags, stored.size, strict=True))
@@ -74,19 +74,20 @@ def photo(frame, path, has_size):
 @pytest.mark.parametrize("has_size", [True, False])
 def test_a_photo_is_turned_exactly_once(frames, tmp_path, has_size):
     with photo(frames[0], tmp_path / "photo.png", has_size) as opened:
-        derived = opened.convert("RGBA"), opened.rotate(-90, expand=True)
+        derived = [opened.convert("RGBA"), *[opened.rotate(-90, expand=True)] * has_size]
         for given in (opened, [opened, opened], *derived, derived, ImageOps.exif_transpose(opened)):
             assert (clip_of(given).array == frames[0]).all()
         assert clip_of(opened.resize((21, 27))).size == (21, 27)
 
 
-def test_a_photo_that_may_have_been_turned_is_refused(frames, tmp_path):
-    cropped = photo(frames[0], tmp_path / "a.png", True).crop((0, 0, 20, 60))
-    square = photo(frames[0, :, :64], tmp_path / "b.png", True).convert("RGBA")
-    unknown = photo(frames[0], tmp_path / "c.png", False).convert("RGBA")
-    for given in (cropped, square, [unknown]):
-        with pytest.raises(UserError, match="exif_transpose"):
-            clip_of(given)
+@pytest.mark.parametrize("has_size", [True, False])
+@pytest.mark.parametrize("orientation", range(1, 9))
+def test_a_converted_photo_is_turned_as_pillow_does(frames, tmp_path, orientation, has_size):
+    for width in (64, 80):  # a square's size proves no turn
+        with photo(frames[0, :, :width], tmp_path / "a.png", has_size, orientation) as opened:
+            derived = opened.convert("RGB"), opened.crop((0, 0, 20, 60)), opened.resize((32, 32))
+        for given in derived:
+            assert np.array_equal(clip_of(given).array[0], ImageOps.exif_transpose(given))
 
 
 def test_frames_of_other_kinds_are_refused(model, frames):
