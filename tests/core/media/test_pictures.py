@@ -155,6 +155,35 @@ def test_a_compression_changes_no_value(tmp_path, compression):
     assert np.array_equal(images(path), images(save(tmp_path / "b.tif", values)))
 
 
+@pytest.mark.parametrize("compression", ["jpeg2000", "jpegxl", "png", "zstd", "lzma", "lzw"])
+def test_a_picture_of_8_bits_is_read_in_any_compression(tmp_path, compression):
+    path, grey = tmp_path / "a.tif", recorded(LABELS, 15, 190, "u1")
+    colours = np.dstack([grey, grey // 2, ~grey])
+    palette = np.random.default_rng(0).integers(256, size=(3, 256), dtype=np.uint16)
+    for values, options, shown in (
+        (colours, {}, colours),
+        (grey, {"photometric": "miniswhite"}, ~grey[..., None]),
+        (grey, {"photometric": "palette", "colormap": 257 * palette}, palette.T[grey]),
+    ):
+        tifffile.imwrite(path, values, compression=compression, **options)
+        assert (read_image(path) == shown).all() and not open_clip(path).notes
+
+
+def test_greys_of_4_bits_reach_white(tmp_path):
+    values = np.arange(16, dtype=np.uint8).reshape(2, 8)
+    tifffile.imwrite(tmp_path / "a.tif", values, bitspersample=4)
+    assert (read_image(tmp_path / "a.tif")[..., 0] == 17 * values).all()
+
+
+def test_cmyk_is_converted_or_refused_and_never_black(tmp_path):
+    path, red = tmp_path / "a.tif", np.full((16, 16, 4), (0, 255, 255, 0), np.uint8)
+    tifffile.imwrite(path, red, photometric="separated", compression="lzw")
+    assert (read_image(path) == (255, 0, 0)).all()
+    tifffile.imwrite(path, red, photometric="separated", compression="jpeg2000")
+    with one_line_error("a.tif", "Save it as RGB"):
+        read_image(path)
+
+
 def test_channels_of_one_bit_are_read_as_planes_and_refused_if_interleaved(tmp_path):
     planes, path = np.stack([n == LABELS % 3 for n in range(3)]), tmp_path / "a.tif"
     tifffile.imwrite(path, planes, photometric="rgb", planarconfig="separate")

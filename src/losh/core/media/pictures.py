@@ -57,7 +57,7 @@ def picture_notes(path: Path) -> list[str]:
         return [_STRETCHED.format("16 bits")] * is_raw(path)
     with open_tiff(path) as tiff:
         notes, channels = [*tiff.notes], tiff.channels
-        if tiff.is_ordinary:
+        if tiff.needs_opencv:
             return notes
         if tiff.dtype not in (np.uint8, bool):
             kind = {"f": "floating-point ", "i": "signed "}.get(tiff.dtype.kind, "")
@@ -142,7 +142,7 @@ def _frames_of(path: Path, times: Iterable[int]) -> Iterator[tuple[np.ndarray, b
     """Yield a file's frames, [H, W, C] of its own type, each with whether it has colours."""
     if is_tiff(path):
         with open_tiff(path) as tiff:
-            if not tiff.is_ordinary:
+            if not tiff.needs_opencv:
                 channels = tiff.channels - _lacks_last_channel(tiff)
                 for t in times:
                     yield _or_grey(_shown(tiff, tiff.values(t)[..., :channels]), tiff.is_rgb)
@@ -154,10 +154,12 @@ def _frames_of(path: Path, times: Iterable[int]) -> Iterator[tuple[np.ndarray, b
 
 def _shown(tiff: Tiff, frame: np.ndarray) -> np.ndarray:
     """Apply a palette, and make white the highest value."""
+    frame = frame.astype(np.uint8) if frame.dtype == bool else frame
     if tiff.palette is not None and frame.shape[2] == 1 and frame.dtype == np.uint8:
         palette = tiff.palette >> 8 if tiff.palette.max() > 255 else tiff.palette
         return palette.T.astype(np.uint8)[frame[..., 0]]
-    frame = frame * np.uint8(255) if frame.dtype == bool else frame
+    if tiff.bits < 8:
+        frame = frame * np.uint8(255 // (2**tiff.bits - 1))
     if not tiff.is_inverted:
         return frame
     return -frame if frame.dtype.kind == "f" else ~frame

@@ -10,7 +10,7 @@ from typing import Any
 
 import numpy as np
 import tifffile
-from tifffile import PHOTOMETRIC
+from tifffile import COMPRESSION, PHOTOMETRIC
 
 from losh.core.media.images import QUARTER_TURNS
 from losh.core.runtime.limits import MAX_TIFF_FRAME_BYTES, check_pixels, check_size
@@ -22,6 +22,8 @@ _CHANNELS = "CSE"
 """tifffile's letters for channels, the samples of a pixel, and wavelengths."""
 _FEW = 8
 """An array's unnamed last axis of at most this length holds channels (ours)."""
+_OF_OPENCV = ("NONE", "LZW", "PACKBITS", "DEFLATE", "ADOBE_DEFLATE", "JPEG", "OJPEG")
+"""The compressions that OpenCV decodes. For some others it gives black, and no error."""
 
 
 def is_tiff(path: Path) -> bool:
@@ -46,7 +48,8 @@ class Tiff:
         is_inverted: whether 0 is white.
         palette: uint16 [3, n], or None.
         profile: its ICC profile; or empty.
-        is_ordinary: one 8-bit picture, as any viewer shows it.
+        bits: of a grey value.
+        needs_opencv: one 8-bit picture in colours that tifffile leaves as they are, such as CMYK.
         notes: what is assumed or left out; each goes after the file's name.
     """
 
@@ -80,19 +83,28 @@ class Tiff:
         photometric, samples = self._page.photometric, self._page.samplesperpixel
         is_one_page = self.channels == samples and self._axes[-1] == "C"
         self.has_alpha = is_one_page and self._page.extrasamples[-1:] in ((1,), (2,))
-        is_jpeg = self._page.compression == tifffile.COMPRESSION.JPEG  # whose decoder gives RGB
+        is_jpeg = self._page.compression == COMPRESSION.JPEG  # whose decoder gives RGB
         self.is_rgb = is_one_page and (photometric == PHOTOMETRIC.RGB or (is_jpeg and samples == 3))
         self.is_inverted = photometric == PHOTOMETRIC.MINISWHITE
         self.palette = self._page.colormap if photometric == PHOTOMETRIC.PALETTE else None
         self.profile = bytes(self._page.tags.valueof("InterColorProfile", b""))
-        self.is_ordinary = (
-            (self.dtype == np.uint8 or (self.dtype == bool and samples == 1))
+        self.bits = self._page.bitspersample if self.dtype == bool or samples == 1 else 8
+        is_picture = (
+            self.dtype == np.uint8
             and (self.count, self.planes, self.channels) == (1, 1, samples)
+            and samples > 1
+            and photometric > PHOTOMETRIC.MINISBLACK
             and not self._page.extrasamples
-            and (samples == 1 or photometric > PHOTOMETRIC.MINISBLACK)
         )
-        if self.is_ordinary and first.kind == "shaped" and self._axes[0] == "C":
+        if is_picture and first.kind == "shaped" and self._axes[0] == "C":
             self.notes.append(f"has {samples} planes, which are read as colours and not as frames")
+        is_converted = is_jpeg and self.is_rgb
+        self.needs_opencv = is_picture and photometric != PHOTOMETRIC.RGB and not is_converted
+        if (
+            self.needs_opencv
+            and (name := COMPRESSION(self._page.compression).name) not in _OF_OPENCV
+        ):
+            raise UserError(f"{path} is not RGB and has the compression {name}", "Save it as RGB")
 
     def _named_axes(self, series: Any) -> str:
         """Return each axis as Y, X, T (frames), Z (planes of a frame) or C (channels)."""
@@ -168,7 +180,8 @@ def open_tiff(path: Path) -> Iterator[Tiff]:
             tiff = Tiff(path, file)
         if len(names) > 1 and tiff.count > 1:
             tiff.notes.append("is one file of an OME set: each of its own pages is read as a frame")
-        if complaints and (not tiff.is_ordinary or re.search("page|series", complaints[0])):
+        is_plain = tiff.count == 1 and tiff.dtype in (np.uint8, bool)  # a bad tag does it no harm
+        if complaints and (not is_plain or re.search("page|series", complaints[0])):
             tiff.notes.append(f"may be damaged: {tiff.count} frame(s) are found ({complaints[0]})")
         yield tiff
 
