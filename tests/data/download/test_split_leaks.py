@@ -90,6 +90,30 @@ def test_only_matching_motion_is_surely_a_copy():
         assert found(clip, other) and not has_same_motion(small(clip), small(other))
 
 
+LIGHTS = {
+    "fade": lambda frame, t: frame * min(1, t / 12),
+    "fade from white": lambda frame, t: 255 - (255 - frame) * min(1, t / 12),
+    "exposure that clips": lambda frame, t: frame * (1 + np.exp(-t / 8)),
+    "gamma": lambda frame, t: 255 * (frame / 255) ** (1 + np.exp(-t / 8)),
+    "gain": lambda frame, t: frame * 0.8,
+    "offset": lambda frame, t: frame * 0.9 + 25,
+}
+
+
+@pytest.mark.parametrize("light", LIGHTS.values(), ids=LIGHTS)
+def test_a_change_of_light_neither_makes_a_copy_nor_hides_one(light):
+    def lit(frames):
+        return [
+            light(x.astype(float), t).clip(0, 255).astype(np.uint8) for t, x in enumerate(frames)
+        ]
+
+    one, other = (np.array([*[ROOM] * 20, *walk(row, 20)]) for row in (30, 70))
+    assert not has_same_motion(small(lit(one)), small(lit(other)))
+    for original in (one, lit(one)):
+        copy = compressed(lit(one))
+        assert found(original, copy) and has_same_motion(small(original), small(copy))
+
+
 @pytest.mark.parametrize(
     ("video", "length"),
     [

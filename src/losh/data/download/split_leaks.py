@@ -1,4 +1,4 @@
-"""Find footage that is in two splits: a copy of a clip, also re-encoded, resized or cut.
+"""Find footage that is in two splits: a copy, also re-encoded, resized, brightened or cut.
 
 Some frames of each video are looked for among all frames of the other splits, as thumbnails. A
 copy that was cropped, mirrored or recoloured is not found.
@@ -14,6 +14,8 @@ from numpy.lib.stride_tricks import sliding_window_view
 
 SIDE = 16
 """Of a thumbnail. Its cells average away the noise of compression."""
+CONTRAST, LOW_CONTRAST = 40, 30
+"""Deviations of brightness: a usual thumbnail's, and the least that is stretched to it (ours)."""
 PROBES = 12
 """Frames of a video that are looked for, evenly spaced. Two must be found."""
 ALIKE = 16
@@ -42,6 +44,16 @@ def thumbnail(frame: np.ndarray) -> np.ndarray:
     return (small / (1, 2, 2)).astype(np.uint8).ravel()  # codecs keep colours far less exactly
 
 
+def _levelled(frames: np.ndarray) -> np.ndarray:
+    """Remove each thumbnail's gain and offset; uint8 [T, cells]."""
+    colours = frames.reshape(len(frames), -1, 3) - np.float32([0, 64, 64])
+    light = colours[..., :1]
+    light -= light.mean(axis=1, keepdims=True)
+    colours *= CONTRAST / np.maximum(light.std(axis=1, keepdims=True), LOW_CONTRAST)
+    levelled = colours + np.float32([128, 64, 64])
+    return levelled.round().clip(0, 255).astype(np.uint8).reshape(frames.shape)
+
+
 def possible_leaks(thumbnails: Mapping[str, np.ndarray], splits: Mapping[str, str]) -> list[Pair]:
     """Return the pairs of videos of different splits that may share footage, sorted.
 
@@ -52,6 +64,7 @@ def possible_leaks(thumbnails: Mapping[str, np.ndarray], splits: Mapping[str, st
     if len({*splits.values()}) < 2:
         return []
     pairs = set()
+    thumbnails = {video: _levelled(frames) for video, frames in thumbnails.items()}
     times = {video: _probe_times(frames) for video, frames in thumbnails.items()}
     for split in {*splits.values()}:
         own = [video for video in thumbnails if splits[video] == split]
@@ -151,19 +164,34 @@ def has_same_motion(one: np.ndarray, other: np.ndarray) -> bool:
 def _follows(video: np.ndarray, other: np.ndarray) -> bool:
     """Whether the other video has two of this one's changes: in a row, at a steady speed."""
     times = _evenly(len(video), _FOLLOWED)
-    found, errors = _nearest(video[times], other)
-    frames = video[times].astype(np.int16)
+    light = video[times, ::3].mean(axis=1)
+    frames, other = _levelled(video[times]).astype(np.int16), _levelled(other)
+    found, errors = _nearest(frames, other)
     residues = frames - other[found]  # their differences are free of a shift in colour
     share = _OFF_IF_WHOLE if errors.max() <= ALIKE else _OFF_IF_PART
     for gap in (gap for gap in (1, 2, 4, 8, 16) if 2 * gap < len(times)):
-        change, off = (np.abs(x[gap:] - x[:-gap]).max(axis=1) for x in (frames, residues))
+        early, late = frames[:-gap], frames[gap:]
+        change = np.minimum(_unlit_change(early, late), _unlit_change(late, early))
+        # Where light clips, no curve explains all that it changes.
+        moves = change > SAME + np.abs(light[gap:] - light[:-gap])
+        off = np.abs(residues[gap:] - residues[:-gap]).max(axis=1)
         here, there = (x[gap:] - x[:-gap] for x in (times, found))
         is_found = sliding_window_view(errors <= ALIKE, gap + 1).all(axis=1)
-        fits = is_found & (change > SAME) & (off <= share * change) & (there > 0)
+        fits = is_found & moves & (off <= share * change) & (there > 0)
         drift = np.abs(there[gap:] * here[:-gap] - there[:-gap] * here[gap:])
         if (fits[gap:] & fits[:-gap] & (drift <= np.maximum(here[gap:], here[:-gap]))).any():
             return True
     return False
+
+
+def _unlit_change(before: np.ndarray, after: np.ndarray) -> np.ndarray:
+    """Return the largest change of a cell that no change of light explains: [T, cells] -> [T].
+
+    Separate clips may share a fade or a settling exposure, which maps all cells by one curve.
+    """
+    colours, wanted = (x.reshape(len(x), -1, 3) / 255 for x in (before, after))
+    terms = np.concatenate([colours, colours[..., :1] ** np.array([0, 2, 3])], axis=2)
+    return 255 * np.abs(wanted - terms @ (np.linalg.pinv(terms) @ wanted)).max(axis=(1, 2))
 
 
 def equal_videos(digests: Mapping[str, str], splits: Mapping[str, str]) -> Iterator[Pair]:
