@@ -65,13 +65,13 @@ def test_any_bytes_give_whole_rows_or_faults_of_one_line(path, start, data):
     assert all("\n" not in what for _, what in table.faults)
 
 
-@pytest.mark.parametrize("encoding", ["cp1252", "mac_roman", "cp850"])
-def test_a_guessed_encoding_is_a_note(path, encoding):
-    table = read(path, "long;short\rthe café;Tür\r".encode(encoding))
-    assert table.rows == {2: ["the café", "Tür"]} and "'café'" in table.notes[0][1]
-
-
-@pytest.mark.parametrize("word", ["café", "man’s", "naïve", "Škoda", "90°", "François", "à la"])
+@pytest.mark.parametrize(
+    "word",
+    [
+        *("café", "man’s", "naïve", "Škoda", "90°", "François", "à la", "“big” dog", "piñata"),
+        *("crème brûlée", "5 µm", "2–3", "boys’", "Straße", "£5"),
+    ],
+)
 @pytest.mark.parametrize(
     "form",
     [
@@ -93,11 +93,25 @@ def test_one_accent_in_a_table_of_windows_is_read_as_it_was_typed(path, form, wo
         ("белая машина", "cp1251"),
         ("흰색 자동차", "cp949"),
         ("άσπρο αυτοκίνητο", "cp1253"),
+        *((text, "mac_roman") for text in ("the piñata", "a café", "man’s hat", "Martín", "“a”")),
+        *((text, "cp850") for text in ("at 90°", "5 µm", "in Bogotá", "Malmö", "the croûtons")),
+        *((text, "cp1250") for text in ("Gdańsk", "kočka", "Dvořák", "Łódź")),
     ],
 )
-def test_other_scripts_are_read_in_their_code_pages(path, text, encoding):
-    table = read(path, f"long,short\n{text},{text}".encode(encoding))
-    assert table.rows == {2: [text, text]} and table.notes[0][0] == 2
+def test_another_code_page_is_refused_and_never_misread(path, text, encoding):
+    table = read(path, f"long,short\na,b\nc,{text}".encode(encoding))
+    for faults in (table.faults, read_text(path)[1].faults):
+        assert [(line, "CSV UTF-8" in what) for line, what in faults] == [(3, True)]
+    assert not table.rows
+
+
+def test_a_table_that_is_not_unicode_names_only_videos_that_exist(path):
+    def faults(name, encoding):
+        path.write_bytes(f"video,expression,remark\n{name},a car,{name}\n".encode(encoding))
+        return read_typed_table(path, ("video", "expression"), videos=[name]).faults
+
+    assert not faults("Øresund ½", "cp1252") and not faults("улица", "utf-16")
+    assert "CSV UTF-8" in faults("улица", "cp1251")[0][1]
 
 
 @seeded

@@ -192,6 +192,19 @@ def test_a_table_that_is_replaced_keeps_its_layout_and_has_no_formula(tmp_path):
         )
 
 
+def test_a_text_that_is_not_unicode_is_not_written_back_or_copied_wrongly(tmp_path):
+    path, out = tmp_path / "in.csv", tmp_path / "out.csv"
+    path.write_bytes(before := "query,video\nthe man’s cat is up,café\n".encode("cp1252"))
+    short_text_csv(path, out, "subject")
+    assert "the man’s cat is up,café," in out.read_text("utf-8")
+    with pytest.raises(UserError, match="CSV UTF-8"):
+        short_text_csv(path, path, "subject")
+    assert path.read_bytes() == before
+    path.write_bytes("query,video\na cat is up,улица\n".encode("cp1251"))
+    with pytest.raises(UserError, match="CSV UTF-8"):
+        short_text_csv(path, out, "subject")
+
+
 QUERIES = [
     (b"sentence\na cat\n", "'query'"),
     (b"query,query\na cat,a dog\n", "query"),

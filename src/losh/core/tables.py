@@ -4,14 +4,14 @@ import csv
 import io
 import re
 import unicodedata
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 
 import chardet
 
-from losh.core.runtime.limits import MAX_CELLS, MAX_CHARACTERS, MAX_LINES, MAX_TEXT_BYTES
+from losh.core.runtime.limits import MAX_CELLS, MAX_CHARACTERS, MAX_LINES, MAX_TEXT_BYTES, excerpt
 from losh.core.runtime.spreadsheets import unescaped
 from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError, reason
@@ -24,13 +24,21 @@ HEADER_WITHIN = 50
 """Rows that are searched for the header."""
 WORKBOOKS = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 """The first bytes of .xlsx and .ods, and of .xls."""
-UNICODE = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32")
-WESTERN = ("cp1252", "mac-roman", "cp850")
-"""Excel's "CSV" for western languages (Windows, Mac, DOS), the most common first."""
-GARBLED = re.compile(
-    r"[^\x00-\x7f\xa0-\xffŒœŠšŽž‘’“”„–—…€•™]|[¤¦¨¬¯¶¸]|[a-z][À-ÖØ-ÞŒŠŽ]|[\xa1-\xff]{4}|Ã[\xa1-\xbf]"
+ENCODINGS = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1252")
+"""With Mac Roman or DOS among them, chardet misreads short tables of Excel for Windows."""
+_QUOTED = re.compile(r"(?<!\w)(?:“([^“”]*)”|‘([^‘]*)’)(?!\w)")
+_ENGLISH = re.compile(
+    r"""
+      (?<=[A-Za-z])[àáâäåçéêëíîïóôöúûü]{1,2}(?![A-Z\d]) | \b[éÉÁÄÅÇÖÜŠ](?=[a-z][a-zé])  # café
+    | (?<=[A-Za-z])(?:è(?=[b-df-hl-nr-tvz]{1,2}[esi]|s\b) | ø(?=[b-df-hj-nr-t]) | ã(?=o) | œ(?=u))
+    | (?<=[aeiouäöü])(?:ß | ñ(?=[aeiou])) | \bà(?=[ -]l)  # elsewhere they may be č, ř, ă or ń
+    | (?<=\w)’(?=(?i:s|t|d|m|re|ve|ll|clock)\b) | (?<=s)’(?!\w) | (?<=\bO)’  # man’s, boys’
+    | (?<=\s)[–—](?=\s) | (?<=\d)–(?=\d) | (?<=\w\w[^\Waiou])[–—](?=\w{3}) | …$
+    | (?<=\d)\s?[°×½¼¾€”\xa0] | (?<!\w)[€£±](?=\s?\d) | µ(?=[mlLgsM]) | (?<=m)[²³] | (?<=\w)®
+    """,
+    re.VERBOSE,
 )
-"""Signs of a wrong western page: rare symbols, a capital within a word, a word of accents alone."""
+"""The accents and signs of English, each in its usual place, where misread bytes seldom are."""
 SAVE_AGAIN = "save the file as CSV UTF-8"
 
 
@@ -49,6 +57,8 @@ class Table:
     """(line, what is wrong and its fix); such rows are not in `rows`."""
     notes: list[tuple[int, str]] = field(default_factory=list)
     """(line, what was assumed or passed over)."""
+    is_guessed: bool = False
+    """Whether the file is not Unicode. Such a text must not replace its file."""
 
     @property
     def columns(self) -> list[str]:
@@ -72,17 +82,20 @@ def read_typed_table(
     required: Sequence[str],
     optional: Sequence[str] = (),
     repeatable: Sequence[str] = (),
+    videos: Collection[str] = (),
 ) -> Table:
     """Read a user's table; all that is wrong with it is in the result's `faults`.
 
     The header is the first row that has the `required` columns, in any order and letter case,
     with any of SEPARATORS or that of a line `sep=`. Other columns are kept, empty rows are not.
-    A cell of a column that is named here has at most MAX_CHARACTERS.
+    A cell of a column that is named here has at most MAX_CHARACTERS. Unless the file is Unicode,
+    it must also read as English, or be one of `videos` in the column `video`.
 
     Args:
         repeatable: optional columns that the header may have twice.
+        videos: the `tidy` names of those that exist.
     """
-    text, table = read_text(path)
+    text, table = _read(path)
     if table.faults:
         return table
     csv.field_size_limit(max(csv.field_size_limit(), len(text)))
@@ -96,11 +109,40 @@ def read_typed_table(
     if not table.faults:
         _read_rows(lines, line, table)
         _refuse_long_cells(table, (*required, *optional, *repeatable))
+        refuse_misread(table, (*required, *optional, *repeatable), videos)
     return table
 
 
+def refuse_misread(table: Table, names: Sequence[str], videos: Collection[str] = ()) -> None:
+    """Turn a table that is not Unicode into one fault if a cell of these columns may be misread."""
+    columns = table.columns
+    for line, cells in table.rows.items() if table.is_guessed else ():
+        for name, cell in zip(columns, cells, strict=True):
+            is_video = name == "video" and videos
+            is_right = cell.isascii() or (tidy(cell) in videos if is_video else _is_english(cell))
+            if name in names and not is_right:
+                table.faults, table.rows = [_misread(line, cell)], {}
+                return
+
+
 def read_text(path: Path) -> tuple[str, Table]:
-    """Return a file's text in any encoding that a table may have, with the faults and notes."""
+    """Return a file's text, which is Unicode or reads as English, and a table of its faults."""
+    text, table = _read(path)
+    for line, one in enumerate(text.splitlines() if table.is_guessed else (), 1):
+        if not _is_english(one):
+            return "", Table(faults=[_misread(line, one)])
+    return text, table
+
+
+def _is_english(text: str) -> bool:
+    return _ENGLISH.sub("", _QUOTED.sub(r" \1\2 ", text)).isascii()
+
+
+def _misread(line: int, text: str) -> tuple[int, str]:
+    return line, f"is not UTF-8, and {excerpt(text)} may be misread; {SAVE_AGAIN}"
+
+
+def _read(path: Path) -> tuple[str, Table]:
     table = Table()
     try:
         data = read_limited(path, MAX_TEXT_BYTES)
@@ -114,14 +156,13 @@ def read_text(path: Path) -> tuple[str, Table]:
 
 
 def _decode(data: bytes, table: Table) -> str:
-    """Return a file's text. A guessed encoding is a note, with a word to check it by."""
     if data.startswith(WORKBOOKS):
         table.faults.append((0, f"is a workbook; {SAVE_AGAIN}"))
         return ""
     guess = chardet.detect(
         data,
         max_bytes=MAX_TEXT_BYTES,
-        include_encodings=_possible_encodings(data),
+        include_encodings=ENCODINGS,
         no_match_encoding=None,
         compat_names=False,
     )
@@ -132,24 +173,8 @@ def _decode(data: bytes, table: Table) -> str:
         line = len(error.object[: error.start + 1].splitlines())
         table.faults.append((line, f"is not UTF-8; {SAVE_AGAIN}"))
         return ""
-    if not encoding.startswith("utf-") and not text.isascii():
-        line = next(n for n, one in enumerate(data.splitlines(), 1) if not one.isascii())
-        word = next(word for word in re.split("[ \r\n\t,;]", text) if not word.isascii())[:80]
-        table.notes.append((line, f"is read as {encoding}; if {word!r} is wrong, {SAVE_AGAIN}"))
+    table.is_guessed = not encoding.startswith("utf-") and not text.isascii()
     return text
-
-
-def _possible_encodings(data: bytes) -> tuple[str, ...] | None:
-    """Return those among which chardet may choose; None for all.
-
-    Left to itself, it takes one in five short English tables in cp1252 for another western page,
-    and garbles UTF-8 to which another program has added a row.
-    """
-    lines = (line.decode(errors="replace") for line in data.splitlines() if not line.isascii())
-    if data.isascii() or any("\N{REPLACEMENT CHARACTER}" not in line for line in lines):
-        return UNICODE
-    fitting = (page for page in WESTERN if not GARBLED.search(data.decode(page, "replace")))
-    return next(((*UNICODE, page) for page in fitting), None)
 
 
 def _find_header(lines: list[str], separators: str, required: Sequence[str], table: Table) -> int:

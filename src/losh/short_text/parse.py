@@ -18,7 +18,7 @@ from losh.core.runtime.files import atomic_write, resolve_in_repo
 from losh.core.runtime.limits import excerpt
 from losh.core.runtime.spreadsheets import escaped, write_table
 from losh.core.runtime.tagger import NoTagger
-from losh.core.tables import Table, read_typed_table, tidy
+from losh.core.tables import SAVE_AGAIN, Table, read_typed_table, refuse_misread, tidy
 from losh.errors import UserError, reason, some_of
 from losh.short_text.shorten import Short, folded, shorten
 
@@ -144,11 +144,14 @@ def short_text_csv(src: Path, out: Path, mode: Mode, overrides: Path | None = No
 
     Raises:
         UserError: a file that cannot be read or written, no `query` column, an empty query,
-            or an `out` that is the file of the overrides.
+            or an `out` that is the file of the overrides, or `src` if that is not Unicode.
     """
     if overrides and overrides.exists() and out.exists() and out.samefile(overrides):
         raise UserError(f"{out} holds the overrides, and would be replaced", "Name another by -o")
     table = _read_typed(src, "query")
+    is_in_place = out.exists() and out.samefile(src)
+    if table.is_guessed and is_in_place:
+        raise UserError(f"{src} is not UTF-8, and would be rewritten; {SAVE_AGAIN}")
     queries = [cells["query"] for _, cells in table.records()]
     shorts = shorten(
         queries, mode, _matched(read_overrides(overrides), queries) if overrides else None
@@ -162,7 +165,7 @@ def short_text_csv(src: Path, out: Path, mode: Mode, overrides: Path | None = No
         for row, cell in zip([table.header, *rows], [name, *cells], strict=True):
             row[place : place + 1] = [cell]
     with _writing(out):
-        if out.exists() and out.samefile(src):
+        if is_in_place:
             write_table(out, [*table.title, table.header, *rows], separator=table.separator)
         else:
             write_table(out, rows, table.header)
@@ -224,6 +227,8 @@ def _read_typed(path: Path, *columns: str) -> Table:
         UserError: its first fault.
     """
     table = read_typed_table(path, columns)
+    if "query" in columns:  # whose other cells are copied
+        refuse_misread(table, table.columns)
     empty = [
         (line, f"has nothing in the column {name}; write it, or delete the row")
         for line, cells in table.records()

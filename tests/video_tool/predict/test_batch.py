@@ -208,3 +208,13 @@ def test_a_part_leaves_edited_masks_protected_and_joins_a_group(command):
 def test_a_name_that_the_table_cannot_hold_is_refused_before_any_work(command, scripted):
     video = Path("clips/walk.mp4").rename("caf\udce9.mp4")
     assert "UTF-8" in command(f"{video} ring --dataset d", 1).err and not scripted.loads
+
+
+def test_a_table_that_is_not_unicode_is_never_rewritten_or_misread(command, scripted):
+    text = "video,expression,split\r\nwalk,the ring at 90°,train\r\n"
+    Path("d").mkdir()
+    Path("d/expressions.csv").write_bytes(text.encode("cp1252"))
+    assert "CSV UTF-8" in command("clips/walk.mp4 shy --dataset d", 1).err
+    assert Path("d/expressions.csv").read_bytes() == text.encode("cp1252")
+    Path("dos.csv").write_bytes(text.encode("cp850"))
+    assert "CSV UTF-8" in command("clips --table dos.csv --masks out", 1).err and not scripted.loads

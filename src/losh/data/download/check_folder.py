@@ -145,7 +145,7 @@ def check_folder(root: Path, kept: Path | None = None) -> Checked:
     for path in visible(root / VIDEOS):
         media.setdefault(path.name if path.is_dir() else path.stem, []).append(path.name)
     has_table = (root / TABLE).exists()
-    rows = _read_rows(root, checked) if has_table else []
+    rows = _read_rows(root, checked, _names_of(media)) if has_table else []
     if (root / CLASS).is_file():
         said = {row.video for row in rows}
         rest = [name for name, files in media.items() if not said & {*map(tidy, (name, *files))}]
@@ -209,8 +209,14 @@ def _find_copies(scanned: dict[str, Scanned], drawn: set[str], checked: Checked)
         checked.notes.append(Fault(VIDEOS, 0, what))
 
 
-def _read_rows(root: Path, checked: Checked) -> list[Row]:
-    table = read_typed_table(root / TABLE, REQUIRED, OPTIONAL, [_SET])
+def _names_of(media: dict[str, list[str]]) -> dict[str, str]:
+    """Return what a row may call a video -> the video."""
+    # macOS writes names of files with letters and accents apart.
+    return {tidy(name): video for video, files in media.items() for name in (*files, video)}
+
+
+def _read_rows(root: Path, checked: Checked, videos: Collection[str] = ()) -> list[Row]:
+    table = read_typed_table(root / TABLE, REQUIRED, OPTIONAL, [_SET], videos)
     checked.faults += [Fault(TABLE, *fault) for fault in table.faults]
     checked.notes += [Fault(TABLE, *note) for note in table.notes]
     known, sets = (*REQUIRED, *OPTIONAL), _sets_of(table)
@@ -267,7 +273,7 @@ def _rows_of_class(root: Path, media: Collection[str], checked: Checked) -> list
         return []
     splits, sentence = splits_of(names), sentence_for(lines[0])
     what = f'gives {_number(len(names), "video")} the sentence "{sentence}"; {SPLIT_RULE}'
-    checked.notes += [Fault(CLASS, *note) for note in (*table.notes, (0, what))]
+    checked.notes.append(Fault(CLASS, 0, what))
     is_drawn = not _named_splits(names)
     return [Row(0, tidy(name), sentence, splits[name], ALL, is_drawn=is_drawn) for name in names]
 
@@ -306,8 +312,7 @@ def _find_videos(
     rows: list[Row], media: dict[str, list[str]], checked: Checked
 ) -> list[tuple[Row, str]]:
     """Return the rows with the videos that they name; assign each video its first row's split."""
-    # macOS writes names of files with letters and accents apart.
-    names = {tidy(name): video for video, files in media.items() for name in (*files, video)}
+    names = _names_of(media)
     wrong = [row for row in rows if row.video not in names]
     for n, row in enumerate(wrong[:_LISTED]):
         close = difflib.get_close_matches(row.video, names, n=1) if n < _HINTED else []

@@ -2,7 +2,7 @@
 
 import difflib
 import shlex
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -208,7 +208,7 @@ def _requests_of(path: Path, request: Request) -> Iterator[tuple[str, Request | 
         for key in {tidy(file.name), tidy(name_of(file))}:
             files.setdefault(key, []).append(file)
     rows: dict[Path | str, list[dict[str, str]]] = {}
-    for row in _read_table(path):
+    for row in _read_table(path, files):
         found = files.get(row["video"], [])
         if len(found) > 1:  # walk.srt beside walk.mp4
             found = [p for p in found if p.is_dir() or p.suffix.lower() in VIDEO_ENDINGS] or found
@@ -231,15 +231,13 @@ def _requests_of(path: Path, request: Request) -> Iterator[tuple[str, Request | 
             yield video.name, replace(one, shorts=shorts, classes=classes)
 
 
-def _read_table(path: Path) -> list[dict[str, str]]:
+def _read_table(path: Path, videos: Collection[str]) -> list[dict[str, str]]:
     """Return the rows of a table of sentences, which may be a dataset's expressions.csv."""
     optional = (*PER_SENTENCE, "split")
-    table = read_typed_table(path, ("video", "expression"), optional)
-    if (
-        not table.header
-        and (other := read_typed_table(path, ("video", "sentence"), optional)).header
-    ):
-        table = other
+    table = read_typed_table(path, ("video", "expression"), optional, videos=videos)
+    if not table.header:
+        other = read_typed_table(path, ("video", "sentence"), optional, videos=videos)
+        table = other if other.header else table
     rows, faults = [], [*table.faults]
     for line, row in table.records():
         row.setdefault("expression", row.get("sentence", ""))

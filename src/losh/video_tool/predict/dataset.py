@@ -20,7 +20,7 @@ from losh.core.media.pictures import PICTURES
 from losh.core.runtime.files import atomic_write, content_digest, copy_file
 from losh.core.runtime.seals import seal_of
 from losh.core.runtime.spreadsheets import write_table
-from losh.core.tables import Table, read_typed_table, tidy
+from losh.core.tables import SAVE_AGAIN, Table, read_typed_table, tidy
 from losh.data.datasets.folder import ALL, MASKS, VIDEOS, object_name, read_runs
 from losh.data.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE, members_of
 from losh.data.download.folder_media import inspect, label_files, visible
@@ -186,6 +186,8 @@ def _read_table(folder: Path) -> Table:
     if not (folder / TABLE).exists():
         return Table()
     table = read_typed_table(folder / TABLE, ("video", "expression"), (*REQUIRED, *OPTIONAL))
+    if table.is_guessed:
+        raise UserError(f"{folder / TABLE} is not UTF-8, and would be rewritten; {SAVE_AGAIN}")
     for line, what in table.faults[:1]:
         raise UserError(f"{folder / TABLE}:{line}: {what}")
     return table
