@@ -92,12 +92,26 @@ def test_a_place_after_the_noun_makes_no_other_subject(place):
     assert ask(f"the disc {place}", ONE)[0] == [1]
 
 
-def test_an_earlier_model_of_the_car_ahead_still_answers():
+def test_a_verb_of_motion_makes_no_other_subject():
+    assert ask("the disc slides left")[0] == [9]
+    assert ask("the disc slides across the table", ONE)[0] == [1]
+    assert [*kinds_of([(1, "the lab slides on the left")]).values()] == ["lab slide"]
+
+
+def test_a_place_before_the_noun_stays_in_its_name():
+    assert [*kinds_of([(1, "the red overhead lamp")]).values()] == ["overhead lamp"]
+
+
+@pytest.mark.parametrize(
+    ("longer", "typed"),
+    [("car ahead", "car ahead"), ("car upstair", "car upstairs"), ("car slide", "car slides left")],
+)
+def test_an_earlier_model_with_such_a_subject_still_answers(longer, typed):
     blank = {"frames": 9, "trained": 0.9, "untrained": 0.1, "held_out": True, "whole": []}
-    names = "car", "car ahead"
+    names = {"car": "car", longer: typed}
     known = Vocabulary({x: Subject([(f"the {x}", f"the {x}")], **blank) for x in names})
-    for name in names:
-        for sentence in f"the {name}", f"a {name} on the left":
+    for name, said in names.items():
+        for sentence in f"the {said}", f"a large {said}":
             assert known.subjects_of(sentence) == [name]
             request = known.request(sentence, [name])
             assert request.query.shown == ((f"the {name}",) * 2,) and not request.ignored

@@ -22,6 +22,7 @@ from losh.video_tool.trained_head.model import HeadWithFallback
 from losh.video_tool.trained_head.requests import Vocabulary
 from losh.video_tool.trained_head.subjects import Subject
 from losh.video_tool.trained_head.untrained import answers_file, compared_masks
+from losh.video_tool.trained_head.words import kind_of
 from losh.video_tool.words.wording import subject_name
 
 SUBJECTS = "subjects.json"
@@ -63,7 +64,9 @@ def write_subjects(
     """
     known = model.subjects
     rows, named = [row for row in rows if row.j_and_f is not None], Vocabulary(known).subjects_of
-    groups = _grouped(rows, lambda row: " and ".join(named(row.text)) or subject_name(row.text))
+    groups = _grouped(
+        rows, lambda x: " and ".join(named(x.text)) or kind_of(x.text) or subject_name(x.text)
+    )
     paired = {name: [row for row in own if row.key in before.rows] for name, own in groups.items()}
     # Where the two scores are equal, losh_sam2 may have answered.
     shared = [

@@ -50,6 +50,15 @@ SIDES |= {"up": SIDES["top"], "down": SIDES["bottom"]}
 MOVING = State("moving")
 REGIONS = word_set("part portion region area section")
 """Nouns for a part of the frame, or for the subject of a sentence that has no other."""
+_ADVERBS = word_set(
+    "ahead abreast astern aside apart afar yonder beyond opposite adjacent closeby infront upfront "
+    "inbetween overhead underfoot aloft midair upstairs downstairs indoors outdoors upstream "
+    "downstream uphill downhill underwater underground offshore onshore ashore aboard onboard "
+    "onscreen offscreen onstage elsewhere somewhere north south east west forward forwards "
+    "backward backwards onward onwards inward inwards outward outwards asleep awake afloat alive "
+    "today itself himself herself themselves"
+)
+"""After a noun they end its name: "the car ahead", but "the overhead light"."""
 _HEADINGS = {"top": "up", "bottom": "down", "leftward": "left", "rightward": "right"}
 _QUANTITIES = {"area": "size", "diameter": "size", "radius": "size", "velocity": "speed"}
 _QUANTITIES |= {
@@ -163,8 +172,35 @@ def _has_keyword(name: str) -> bool:
     keywords = {word for pattern, _ in _RULES for word in re.findall("[a-z]+", pattern.pattern)}
     keywords |= lists.COMMANDS_OR_NOUNS | COLOURS
     return " and " not in name and (
-        not keywords.isdisjoint(name.split()) or parse(f"the {name}").phrases[0].kind != name
+        not keywords.isdisjoint(name.split())
+        or may_be_shorter(name)
+        or parse(f"the {name}").phrases[0].kind != name
     )
+
+
+def may_be_shorter(name: str) -> bool:
+    """Whether a singular name's last word may be a verb or an adverb: "square slide"."""
+    first, _, last = name.rpartition(" ")
+    is_verb = re.fullmatch(f"{GOING}|grows|shrinks", f"{last}s")
+    return bool(first and (is_verb or _ADVERBS & {last, f"{last}s"}))
+
+
+def _name_in(words: list[str]) -> tuple[str, int]:
+    """Return `noun_phrase` of the words with an article before them."""
+    return noun_phrase(tagged(" ".join(["the", *words])), 0)
+
+
+def _up_to_noun(words: list[str], is_headed: bool) -> list[str]:
+    """Leave out an adverb after a noun, and a verb of motion if a direction follows the words."""
+    for i, word in enumerate(words[1:], 1):
+        before = words[: i - (word == "ahead" and words[i - 1] in ("straight", "dead", "way"))]
+        is_last = not words[i + 1 :]
+        if word in _ADVERBS and (is_last or _name_in(before)[0]):
+            return before
+        is_verb = is_last and is_headed and word.endswith("s") and re.fullmatch(GOING, word)
+        if is_verb and _name_in(before)[0]:
+            return before
+    return words
 
 
 def _spot(words: str) -> Spot:
@@ -392,7 +428,8 @@ class _Reader:
             word if not is_name else "widget" if singular(word) == word else "widgets"
             for word, is_name in zip(words, are_names, strict=True)
         ]
-        thing, end = noun_phrase(tagged(" ".join(["the", *(shown[i] for i in places)])), 0)
+        is_headed = bool(self.sees(f"{any_of(lists.DIRECTIONS)} |along |past "))
+        thing, end = _name_in(_up_to_noun([shown[i] for i in places], is_headed))
         if not (nouns := places[: end - 1][-len(thing.split()) :] if thing else []):
             return words
         first, last = nouns[0], nouns[-1] + 1

@@ -55,15 +55,6 @@ VAGUE = word_set(
     "o'clock"
 )
 FILLERS = word_set("yes yeah ok okay sorry lol um umm almost already upside out away")
-# After a noun they end its name: "the car ahead", but "the overhead light".
-AFTER_NAME = word_set(
-    "ahead abreast astern aside apart afar yonder beyond opposite adjacent closeby infront upfront "
-    "inbetween overhead underfoot aloft midair upstairs downstairs indoors outdoors upstream "
-    "downstream uphill downhill underwater underground offshore onshore ashore aboard onboard "
-    "onscreen offscreen onstage elsewhere somewhere north south east west forward forwards "
-    "backward backwards onward onwards upward upwards downward downwards inward inwards outward "
-    "outwards asleep awake afloat alive today too itself himself herself themselves"
-)
 PAST = word_set(
     "held worn driven ridden thrown drawn taken seen shown hidden eaten broken made bent cut sat "
     "stood ran fell flew went came tied used"
@@ -341,10 +332,6 @@ def _is_noun(words: list[Word], i: int, nouns: list[str]) -> bool:
     """Whether the word at `i` is part of the name, after the `nouns` so far."""
     before, word, after = words[i - 1 if i else -1], words[i], words[i + 1]
     goes_on = after.tag in {"NN", "NNS"} or after.lower in COLOURS or after.lower == "one"
-    if word.lower in AFTER_NAME:
-        return not nouns and (before.tag == "DT" or (goes_on and before.lower != "one"))
-    if nouns and word.lower in {"straight", "dead", "way"} and after.lower == "ahead":
-        return False
     if word.lower in {"orange", "light"}:  # colours, unless the phrase ends with them
         is_fruit = listed(after.lower, word_set("slice juice peel wedge bulb"))
         goes_on = goes_on or after.tag == "VBN"
@@ -382,8 +369,6 @@ def _before_noun(words: list[Word], i: int) -> int | None:
         return 1
     if word.lower == "of":  # "one of the dogs", but not "left of the dog"
         return None if before.lower in {"left", "right"} else 0
-    if word.lower == "nearby" and after.tag != "DT":  # "the nearby car"
-        return 0
     if word.lower in lists.PREPOSITIONS - {"next"}:  # "second from the left zebra"
         first = i + 1 + (after.lower == "the")
         count = len(list(takewhile(lambda w: w.lower in _SIDES, words[first:])))
