@@ -181,7 +181,8 @@ def test_a_part_replaces_only_its_own_frames_and_sentences(command, monkeypatch,
     wanted = dataset_masks(Path(video).stem)
     other = known_mask("ring", SIZE, 5)
     monkeypatch.setattr("fixtures.scripted_model.known_mask", lambda *_: other)
-    assert "note" not in command(f"clips/{video} ghost pieces {part} --dataset d").err
+    said = command(f"clips/{video} ghost pieces {part} --dataset d").err
+    assert said.count("note") == said.count("got the same mask") == 1
     wanted["ghost"][t] = wanted["pieces"][t] = other
     np.testing.assert_equal(dataset_masks(Path(video).stem), wanted)
 

@@ -71,6 +71,12 @@ def test_a_box_needs_neither_a_search_nor_its_weights(run, tracker):
     assert tracker.followed == [losh.Prompt(5, box=(50, 1.5, 80, 64))] and not tracker.searches
 
 
+def test_a_box_needs_no_tagger(place, monkeypatch):
+    monkeypatch.delattr("losh.short_text.shorten.shorten")
+    main(["predict", str(place / "clip"), "a dog that runs", "--masks=m", "--box=50,0,60,9"])
+    assert masks("m").any()
+
+
 def test_each_sentence_has_its_own_correction(run):
     run("--masks m --pick 1 --pick auto --box auto --box 50,0,60,9", ["a unicorn", "a dog"])
     assert (masks("m/1") == LEFT).all() and (masks("m/2") == RIGHT).all()

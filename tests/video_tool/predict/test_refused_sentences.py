@@ -60,6 +60,16 @@ def test_no_wording_of_moving_shapes_is_refused():
                 require_trained_subject(" ".join(sentence.split()), SHAPES)
 
 
+def test_a_shape_with_a_verb_or_without_its_name_is_not_refused(workspace):
+    model = losh.load(device="cpu")
+    model.check_wording(
+        ["the red shape", "the square slides to the left", "the star grows", "the star ahead"]
+    )
+    for sentence in ("the square table", "the star players", "the dog slides to the left"):
+        with one_line_error("losh_sam2"):
+            model.check_wording([sentence])
+
+
 def test_the_words_of_own_clips_count_and_a_pretrained_encoder_may_know_any(workspace):
     config = config_of(DEFAULT_MODEL) | {"datasets": {"pets": "folder"}}
     assert trained_words(config) is None, "without the table nobody can tell"
@@ -68,7 +78,7 @@ def test_the_words_of_own_clips_count_and_a_pretrained_encoder_may_know_any(work
     assert {"dog", "cat", "star"} & trained_words(config) == {"dog", "star"}
     config["model"]["text_encoder"] = "roberta-base"
     assert trained_words(config) is None
-    assert trained_words(config | {"datasets": {"shapes": "moving_shapes"}}) == {*SHAPES}
+    assert trained_words(config | {"datasets": {"shapes": "moving_shapes"}}) == {*SHAPES, "shape"}
 
 
 def test_an_experiment_is_loaded_by_its_name(workspace, monkeypatch):

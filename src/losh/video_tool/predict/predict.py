@@ -153,8 +153,9 @@ class Session:
         search = bool(files.candidates) or any(map(needs_search, corrections))
         model = self._load(request.is_corrected, search)
         pairs = zip(subjects.searched, corrections, strict=True)
-        model.check_wording([text for text, one in pairs if files.candidates or needs_search(one)])
-        expressions = self._expressions(model, subjects, request.shorts)
+        read = [text for text, one in pairs if files.candidates or needs_search(one)]
+        model.check_wording(read)
+        expressions = self._expressions(model, subjects, request.shorts, read)
         targets = None
         if model.correctable:
             rankings = rank(model, clip, expressions) if search else repeat(None, len(expressions))
@@ -220,18 +221,24 @@ class Session:
         return self.loaded
 
     def _expressions(
-        self, model: Model, subjects: Subjects, shorts: Sequence[str] | None
+        self, model: Model, subjects: Subjects, shorts: Sequence[str] | None, read: list[str]
     ) -> list[Expression]:
-        """Return the sentences as the model reads them, and say what the user should know."""
+        """Return the sentences as the model reads them, and say what the user should know.
+
+        Args:
+            read: those that no box or point replaces. Only they need a tagger.
+        """
         given = subjects.of_searched(shorts) if shorts else [""] * len(subjects.searched)
         expressions = [
             model.expressions(sentence, short or None)[0]
+            if sentence in read
+            else Expression(sentence, short or sentence)
             for sentence, short in zip(subjects.searched, given, strict=True)
         ]
         for line in (*subjects.lines, *warnings_about(subjects.searched, model)):
             self.say(line)
         if model.reads_short:
-            for expression in expressions:
+            for expression in (one for one in expressions if one.long in read):
                 self.say(f"short expression: {expression.short}")
         elif any(given):
             network = model.segmenter.network

@@ -8,6 +8,7 @@ from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError
 from losh.networks.losh.header import FINE_TUNED
 from losh.video_tool.predict.settings import READY_MODEL, WORD
+from losh.video_tool.sentences.grammar import may_be_shorter
 from losh.video_tool.words.noun_phrases import singular, target_nouns
 
 SHORT_TEXTS = Path("data/short_text")
@@ -28,7 +29,7 @@ def trained_words(config: dict[str, Any]) -> set[str] | None:
         return None
     if not all(map(Path.is_file, tables)):
         return None
-    words = {*SHAPES}
+    words = {*SHAPES, "shape"}
     for table in map(read_expressions, tables):
         for text in {*table.loc[table["split"] == "train", "text"]}:
             words.update(map(singular, WORD.findall(text.lower())), target_nouns(text))
@@ -38,7 +39,8 @@ def trained_words(config: dict[str, Any]) -> set[str] | None:
 def require_trained_subject(sentence: str, words: Collection[str]) -> None:
     """Raise a UserError, which names both models, if `words` lack the head noun of a subject."""
     for thing in target_nouns(sentence):
-        if not {*map(singular, WORD.findall(thing)[-1:])} <= {*words}:
+        heads = WORD.findall(thing)[-2 if may_be_shorter(thing) else -1 :]
+        if heads and not any(singular(head) in words for head in heads):
             raise UserError(
                 f'no model was named, and the one trained here has never seen "{thing}"',
                 f"For any video, give --model {READY_MODEL}; for this model's guess, --model "
