@@ -45,6 +45,8 @@ def under(x):
         ("ab", "aB", "-", "a"),  # it would undo an earlier point
         ("a", "aC", "b", "a"),
         ("c", "C", "-", "-"),
+        ("ab", "A", "-", "b"),  # SAM 2 would drop the man for a click on his head
+        ("abc", "A", "c", "c"),  # one of two separate objects goes whole
     ],
 )
 def test_a_point_changes_only_the_part_around_it(before, clicks, proposed, after, monkeypatch):

@@ -12,6 +12,8 @@ from losh.video_tool.tracking.outlining import outline
 
 MIN_REMAINDER = 0.1
 """Share of a mask below which what an excluding point leaves of it is dropped too."""
+LARGE_PART = 0.4
+"""Share of a mask above which an excluding point takes a smaller reading, if there is one."""
 
 
 def apply_clicks(
@@ -46,7 +48,8 @@ def _change(
     """Return the pixels that a point adds or removes: bool [H, W].
 
     They come from SAM 2's most confident mask that satisfies all points: of the corrected object,
-    or else of the thing under the point. If there is none, they are a dot.
+    or else of the thing under the point. If there is none, they are a dot. Without a point that it
+    must keep, SAM 2 often drops most of an object for a click on its head; see `LARGE_PART`.
     """
     assert click.point is not None
     changes = []
@@ -55,13 +58,22 @@ def _change(
         changes.append(_pixels(corrected, frame) != click.exclude)
     readings = sorted(sam.segment(frame, click.point, several=True), key=lambda one: -one[1])
     changes += [decode(mask) for mask, _ in readings]
-    for change in changes:
-        part = _component(change & (pixels == click.exclude), _place(click))
-        if part.any() and not any(part[_place(one)] for one in earlier):
-            return part
+    parts = [_component(change & (pixels == click.exclude), _place(click)) for change in changes]
+    if parts := [x for x in parts if x.any() and not any(x[_place(one)] for one in earlier)]:
+        is_unguided = all(one.exclude for one in (*earlier, click))
+        if is_unguided and _is_too_much(parts[0], pixels, click):
+            return min(parts[:2], key=np.count_nonzero)
+        return parts[0]
     dot = np.zeros(frame.size, np.uint8)
     cv2.circle(dot, _place(click)[::-1], max(frame.size) // 100, 1, cv2.FILLED)
     return dot.view(bool) & (pixels == click.exclude)
+
+
+def _is_too_much(part: np.ndarray, pixels: np.ndarray, click: Prompt) -> bool:
+    """Whether a part of a mask is large, and is not one of several separate objects."""
+    most, touched = 1 - MIN_REMAINDER, _component(pixels, _place(click)).sum()
+    is_separate = part.sum() > most * touched and touched < most * pixels.sum()
+    return bool(part.sum() > LARGE_PART * pixels.sum() and not is_separate)
 
 
 def _component(pixels: np.ndarray, place: tuple[int, int]) -> np.ndarray:
