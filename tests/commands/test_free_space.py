@@ -158,6 +158,10 @@ def test_a_shallow_clone_refuses_an_experiment_in_a_copy(project, monkeypatch):
     with experiment("tmp1", monkeypatch), one_line_error("git fetch --unshallow"):
         require_collectable()
     git("fetch", "-q", "--unshallow")
+    for message in ("first", "second"):  # of an unrelated branch, whose depth is harmless
+        git("-C", project, "switch", "-q", "--orphan" if message == "first" else "-C", "other")
+        git("-C", project, "commit", "-qm", message, "--allow-empty")
+    git("fetch", "-q", "--depth=1", "origin", "other:other")
     with experiment("tmp1", monkeypatch):
         require_collectable()
 

@@ -50,12 +50,50 @@ def test_a_row_finds_untracked_code_in_a_folder_whose_name_is_not_ascii(lab):
     stage["deps"].append("tools/new/first.sh")
     file.write_text(yaml.safe_dump(workflow))
     (lab.root / "tools/new").mkdir(parents=True)
-    (lab.root / "tools/new/first.sh").write_text("test -f src/losh/new.py && test ! -e large.mp4")
-    for name in ("src/losh/new.py", "large.mp4"):
-        (lab.root / name).touch()
+    (lab.root / "tools/new/first.sh").write_text("test -f src/losh/new.py && test -L large.mp4")
+    (lab.root / "src/losh/new.py").touch()
+    (lab.root / "large.mp4").write_bytes(bytes(2**21))
     before = lab.run("git status --short")
     assert "ran 1 experiments." in lab.now("--rows base")
     assert lab.run("git status --short") == before
+
+
+def test_a_row_finds_what_dvc_repro_finds_and_replaces_no_output(lab):
+    read = ["checkpoints/clip/a", "weights/sub/b", "data/c", "notes/d", "../beside/e", "lib/f"]
+    kept = ["data/model/weights", "data/added/mask", "metrics/live/metrics.json", "log"]
+    for name in [*read, *kept]:
+        (lab.root / name).parent.mkdir(parents=True, exist_ok=True)
+        (lab.root / name).write_text("mine")
+    ignored = "/checkpoints/**\nweights/\n/data/?*\n!/data/*.dvc\n/metrics/live\n"
+    (lab.root / ".gitignore").write_text(ignored)
+    workflow = yaml.safe_load((file := lab.root / "dvc.yaml").read_text())
+    stage = workflow["stages"]["evaluate"]["do"]
+    write = f"mkdir -p data/model metrics/live && rm data/added/mask && tee {' '.join(kept)}"
+    stage["cmd"] = f"cat {' '.join(read)} > read && {write} < read && {stage['cmd']}"
+    stage |= {"deps": [*stage["deps"], "weights"], "outs": [{"data/model": {"persist": True}}]}
+    file.write_text(yaml.safe_dump(workflow))
+    lab.run("dvc add -q data/added")
+    for words in ("init -q", "add f", "commit -qm Library"):  # a submodule
+        lab.run(f"git -C lib {words}")
+    lab.run("git add lib dvc.yaml .gitignore data/added.dvc")
+    lab.run("git commit -qm Files")
+    before = lab.run("git status --short --ignored")
+    assert "ran 1 experiments." in lab.now("--rows base")
+    assert {(lab.root / name).read_text() for name in [*read, *kept]} == {"mine"}
+    assert lab.run("git status --short --ignored") == before
+    commit = lab.run("git for-each-ref --format=%(objectname) refs/exps").strip()
+    changed = lab.run(f"git diff --name-only --diff-filter=d HEAD {commit}").split()
+    assert changed == ["dvc.lock", "metrics/eval/moving_shapes.json", "params.yaml"]
+    assert not [*lab.root.glob(".dvc/tmp/exps/standalone/*")]
+
+
+def test_a_row_runs_with_all_settings_that_git_allows(lab):
+    with (lab.root / ".git/config").open("a") as settings:
+        settings.write('[branch "main"]\n\tx = 1\n\tx = 1\n; a note\n[core]\n\tfilemode\n')
+        settings.write('[user]\n\tname = "Zoë O\'Neil #2"\n')
+    del lab.environment["GIT_AUTHOR_NAME"]
+    lab.now("--rows base")
+    assert lab.run("git for-each-ref --format=%(authorname) refs/exps") == "Zoë O'Neil #2\n"
 
 
 def test_kill_of_the_command_alone_ends_its_stage_and_the_row_runs_again(lab):

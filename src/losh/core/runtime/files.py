@@ -193,10 +193,11 @@ def copy_file(source: Path, target: Path) -> None:
 
 
 def resolve_in_repo(path: Path) -> Path:
-    """Resolve a user's path; if DVC runs in a temporary copy that lacks it, in the original."""
-    if path.is_absolute() or path.exists() or (project := project_folder()) == Path.cwd():
+    """Resolve a user's path; if DVC runs in a copy that lacks or links it, in the original."""
+    if path.is_absolute() or (project := project_folder()) == Path.cwd():
         return path
-    return project / path
+    is_own = path.exists() and path.resolve() != (project / path).resolve()
+    return path if is_own else project / path
 
 
 def project_folder() -> Path:

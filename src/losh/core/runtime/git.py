@@ -80,7 +80,8 @@ def require_tracked(names: Iterable[str]) -> None:
     if "DVC_EXP_BASELINE_REV" not in os.environ:
         return
     inside = {name for name in names if not name.startswith(("/", ".."))}
-    here = set(filter(os.path.exists, inside))
+    # What a link leads to is the project's.
+    here = {x for x in inside if os.path.exists(x) and Path(x).resolve().is_relative_to(Path.cwd())}
     untracked, ignored = list[str](), list[str]()
     # A copy's own index is the experiment's commit; the project's may have changed since.
     for root, asked in ((Path(), here), (project_folder(), inside - here)):
@@ -102,7 +103,9 @@ def prepare_collection(project: Path) -> None:
     Raises:
         UserError: the project is a shallow clone.
     """
-    if git(project, "rev-parse", "--is-shallow-repository") == "true\n":
+    # Another branch may be shallow, after `git fetch --depth`; only this one's history counts.
+    roots = git(project, "log", "--max-parents=0", "--format=%D", "--decorate=full", "HEAD") or ""
+    if "grafted" in roots.replace(",", " ").split():
         raise UserError(
             f"{project} is a shallow clone, where DVC loses queued and temporary experiments",
             "Run `git fetch --unshallow` there, then start the experiment again",

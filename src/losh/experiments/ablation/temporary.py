@@ -48,7 +48,7 @@ def only_ablation() -> Iterator[None]:
 def run_in_copy(name: str, options: list[str]) -> None:
     """Run the experiment `name` with these options of `dvc exp run`, within `only_ablation`.
 
-    Its stages read what git ignores, such as data/sources and scratch/, in the project itself.
+    Untracked code is copied, and joins the experiment's commit. All else is lent: `lent_files`.
 
     Raises:
         UserError: it failed, or was not saved.
