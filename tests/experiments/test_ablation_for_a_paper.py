@@ -87,6 +87,7 @@ def test_pretrained_is_one_run_for_all_seeds_and_settings_of_the_training(recipe
     def row(*changes, seeds=(0,)):
         rows = plan(check_params(raw), [*seeds], [*changes], wanted=["pretrained", "base"])
         assert len(rows) == 1 + len(seeds)
+        assert rows == plan(check_params(raw), [*seeds], [*changes], wanted=["losh_sam2", "base"])
         return rows[pretrained.NAME]
 
     assert row() == row("train.epochs=2", "model.d_model=64", seeds=(3, 4))
@@ -111,18 +112,18 @@ def test_whole_videos_are_compared_by_j_and_f_and_the_best_row_is_named(shown):
     first = next(line for line in said.splitlines() if line.startswith("| losh_sam2 | pretrained"))
     assert "| 0.700 |" in first and "| +0.400 (+0.360, +0.440) |" in first
     assert (
-        "On my_clips, the row `pretrained (losh_sam2)` gives the best masks (J&F 0.700; the next, "
+        "(losh_sam2)` is the best of these 3 rows (J&F 0.700; the next, "
         "`all (LoSh)`, has 0.350): use it by `losh predict VIDEO SENTENCE --model losh_sam2`."
     ) in said
     assert "| 0.500 | **+0.200** (+0.180, +0.220, p 0.001) |" in said  # the set `looks`
     assert pd.read_csv("metrics/ablation.csv")["row"].tolist().count("pretrained") == 1
-    assert "`pretrained (losh_sam2)` gives the best" in shown([])  # from the CSV
+    assert "(losh_sam2)` is the best of" in shown([])  # from the CSV
 
 
 def test_a_trained_row_is_used_with_its_rule_and_first_seed(shown):
     said = shown(experiments(["base", "all"], ["evaluate.rule=product"]))
     assert re.search(r"--model ablation-sgmg-all-0-\w+ --rule product`", said)
-    assert "--rows pretrained` scores it" in said
+    assert "`losh score [FOLDER] --model A --model B`" in said
     assert "its model is not in this clone" in shown([])
 
 
@@ -200,6 +201,21 @@ def test_the_latex_table_has_the_numbers_and_can_be_typeset(shown):
     subprocess.run(["pdflatex", "-halt-on-error", "paper"], check=True, stdin=subprocess.DEVNULL)
     assert "Overfull" not in Path("paper.log").read_text("latin-1")
     assert "[50%] a&b" in subprocess.check_output(["pdftotext", "paper.pdf", "-"], text=True)
+
+
+def test_greek_letters_and_signs_are_typeset_and_other_scripts_name_xelatex(shown):
+    shown(experiments(changes=["short_text.overrides=улица.csv"]) + experiments()[1:])
+    assert "XeLaTeX" in Path("metrics/ablation.tex").read_text().splitlines()[0]
+    assert latex_text("Δt ≥ 5, CO₂") == r"$\Delta$t $\geq$ 5, CO$_2$"
+    if not shutil.which("pdflatex"):
+        pytest.skip("typesetting needs pdflatex")
+    greek = "".join(chr(code) for code in range(0x391, 0x3CA) if not 0x3A9 < code < 0x3B1)
+    cell = latex_text(greek.replace("\u03a2", "") + " ≤≠≈∞→ 5 µm² ±2° Ca²⁺ 10⁻⁶ \u2212 e\u0301")
+    Path("paper.tex").write_text(
+        r"\documentclass{article}\begin{document}"
+        rf"\begin{{table}}\caption{{{cell}}}\emph{{{cell}}}\end{{table}}\end{{document}}"
+    )
+    subprocess.run(["pdflatex", "-halt-on-error", "paper"], check=True, stdin=subprocess.DEVNULL)
 
 
 def test_users_text_stays_text():

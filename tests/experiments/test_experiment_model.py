@@ -1,6 +1,7 @@
 """An experiment's model is found by its name, and the workspace stays as it is."""
 
 import re
+import shlex
 import subprocess
 import sys
 
@@ -10,6 +11,7 @@ from fixtures.ablation_lab import Lab, repository
 
 from losh.errors import UserError
 from losh.experiments.model_file import experiment_model
+from losh.video_tool.predict.settings import find_model
 
 pytestmark = pytest.mark.integration
 TRAIN = "mkdir -p data/model && echo ${train.seed} > data/model/model.safetensors"
@@ -19,7 +21,7 @@ STAGES = {
 }
 
 
-def test_a_name_gives_that_experiments_model_or_the_reason_why_not(tmp_path, monkeypatch):
+def test_a_name_gives_that_experiments_model_or_the_reason_why_not(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     assert experiment_model("first") is None  # no repository
     lab = Lab(repository(tmp_path / "lab"), tmp_path)
@@ -47,9 +49,17 @@ def test_a_name_gives_that_experiments_model_or_the_reason_why_not(tmp_path, mon
     assert not lab.run("git status --short")
     assert (lab.root / "data/model/model.safetensors").read_text() == "0\n"
 
+    (lab.root / "early").touch()
+    assert str(find_model("early")) == "early"
+    (commit,) = re.findall(r"give its commit, (\w+)", capsys.readouterr().err)
+    assert lab.run(f"git for-each-ref --points-at {commit}").endswith("/early\n")
+
     experiment_model(commits[0]).unlink()
-    with pytest.raises(UserError, match=re.escape("`dvc exp pull origin 'seed(1)'`")):
+    with pytest.raises(UserError, match=re.escape("`dvc exp pull origin 'seed(1)'`")) as lacking:
         experiment_model(commits[0])
+    (remove,) = re.findall("`(dvc exp remove .*?)`", str(lacking.value))
+    lab.run(" ".join(shlex.split(remove)))
+    assert experiment_model(commits[0]) is None and experiment_model(commits[1])
 
 
 def test_a_name_that_is_no_experiments_imports_no_slow_library(tmp_path):

@@ -3,6 +3,8 @@
 import json
 import re
 import shlex
+import sys
+from functools import cache
 from pathlib import Path
 
 from losh.core.runtime.git import git
@@ -46,11 +48,29 @@ def experiment_model(name: str) -> Path | None:
     return files.pop()
 
 
+@cache
+def note_hidden_experiment(name: str) -> None:
+    """Say once that a pretrained model or a file goes before an experiment of the same name."""
+    if hidden := next((one for one in references() if one.name == name), None):
+        print(
+            f"note: {name} is not taken as the experiment of that name. For its model, give its "
+            f"commit, {hidden.commit[:8]}",
+            file=sys.stderr,
+        )
+
+
 def _is_of_this_project(experiment: Reference) -> bool:
     from losh.experiments.identity import Origin  # slow, and most names are no experiment's
 
     origin = Origin.of_commit(experiment.commit)
     return not origin.is_of_another_project(experiment.start, experiment.commit, is_scored=True)
+
+
+def _removable(experiment: Reference) -> str:
+    """Return a name by which `dvc exp remove` takes this experiment, and none of other commits."""
+    if sum(one.name == experiment.name for one in references()) == 1:
+        return experiment.name
+    return f"refs/exps/{experiment.start[:2]}/{experiment.start[2:]}/{experiment.name}"
 
 
 def _model_of(experiment: Reference) -> Path:
@@ -75,7 +95,9 @@ def _model_of(experiment: Reference) -> Path:
         if (file := cached_file(listed[DEFAULT_MODEL.name])).is_file():
             return file
     pull = shlex.join(["dvc", "exp", "pull", "origin", experiment.name])
+    # While it exists, DVC refuses its name, and `losh ablation queue` takes its row for finished.
+    remove = shlex.join(["dvc", "exp", "remove", _removable(experiment)])
     raise UserError(
         f"DVC's cache lacks the model of {what}",
-        f"`{pull}` fetches it, if it was pushed; else run the experiment again",
+        f"`{pull}` fetches it, if it was pushed; else run `{remove}`, and the experiment again",
     )

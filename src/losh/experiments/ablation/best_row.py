@@ -1,4 +1,4 @@
-"""Say which row of the ablation gives the best masks, and how to mask a video with its model."""
+"""Say which row of the ablation is the best of its rows, and how to mask a video with its model."""
 
 import shlex
 from typing import Any
@@ -50,7 +50,8 @@ def _sentence(
         numbers += f"; the next, `{others[0]['name']}`, has {others[0]['mean']:.3f}"
     own = runs[(runs[GROUP] == best[GROUP]).all(axis=1)]
     use = _way_to_use(own, params) if has_tool() else ""
-    return f"On {dataset}, the row `{best['name']}` gives the best masks ({numbers}){use}."
+    place = f"the best of these {len(rows)} rows" if others else "the only row"
+    return f"On {dataset}, `{best['name']}` is {place} ({numbers}){use}."
 
 
 def _way_to_use(runs: pd.DataFrame, params: dict[str, dict[str, Any]]) -> str:

@@ -35,6 +35,8 @@ def latex(runs: pd.DataFrame, score: str, samples: Samples) -> str:
             step = max(1, _MOST_LINES // (1 + max(map(len, blocks.values()), default=0)))
             pages = [dict([*blocks.items()][i : i + step]) for i in range(0, len(blocks), step)]
             tables += [_table(part, key, str(dataset), one) for one in [whole, *pages] if one]
+    if not "".join(tables).isascii():
+        tables[0] += " If pdflatex lacks a letter, take XeLaTeX, fontspec and a font that has it."
     return "\n\n".join(tables) + "\n"
 
 

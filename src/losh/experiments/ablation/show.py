@@ -66,7 +66,7 @@ def show() -> None:
     by_score = _by_main_score(runs) if len(runs) else {}
     texts = {score: markdown(part, score, read_samples) for score, part in by_score.items()}
     print("\n\n".join(texts.values()) or "the datasets of params.yaml have no run of the ablation")
-    if advice := _advice(by_score, experiments, datasets):
+    if advice := _advice(by_score, experiments):
         print("\n" + "\n".join(advice))
     if len(others := distinct["dataset"][~distinct["dataset"].map(is_shown)]):
         names = some_of(sorted({part.partition(" ")[0] for part in others}))
@@ -113,23 +113,18 @@ def _place(column: pd.Series) -> pd.Series:
     return column.replace(pretrained.MODEL, "") if column.name == "base" else column
 
 
-def _advice(
-    by_score: dict[str, pd.DataFrame], experiments: list[Experiment], datasets: dict[str, Any]
-) -> list[str]:
-    """Return lines on the best row, and on how to get at a run's model."""
+def _advice(by_score: dict[str, pd.DataFrame], experiments: list[Experiment]) -> list[str]:
+    """Return lines on the best row, and on how to use a run's model or compare it with others."""
     params = {one.rev: one.params for one in experiments if one.rev and one.scores}
     scored = {score: part for score, part in by_score.items() if score}
     lines = [line for score, part in scored.items() for line in best_rows(part, score, params)]
     if not (scored and has_tool()):
         return lines
-    runs = pd.concat(scored.values())
-    is_own = any(isinstance(one, dict) and one.get("kind") == "folder" for one in datasets.values())
-    if is_own and pretrained.ROW not in {*runs["row"]}:
-        lines.append(
-            f"{pretrained.MODEL} may do better without training: `losh ablation queue --now --rows "
-            f"{pretrained.ROW}` scores it."
-        )
-    if runs["rev"].isin(params).any():
+    lines.append(
+        "A model outside these rows may be better. `losh score [FOLDER] --model A --model B` "
+        f"compares any: experiments, model files and {pretrained.MODEL}."
+    )
+    if pd.concat(scored.values())["rev"].isin(params).any():
         lines.append(
             "`--model` takes any name of the column experiment, and leaves the workspace alone "
             "(`dvc exp apply` deletes edits that `dvc add` has not stored)."

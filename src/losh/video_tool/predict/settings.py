@@ -147,10 +147,11 @@ def find_model(model: str | Path | None) -> Path:
     if model is None:
         return DEFAULT_MODEL if DEFAULT_MODEL.is_file() else READY_MODEL
     path = Path(model)
-    if str(path) in MODELS or str(path).startswith(PREFIX) or path.is_file():
-        return path
-    from losh.experiments.model_file import experiment_model
+    from losh.experiments.model_file import experiment_model, note_hidden_experiment
 
+    if str(path) in MODELS or str(path).startswith(PREFIX) or path.is_file():
+        note_hidden_experiment(str(path))
+        return path
     if file := experiment_model(str(path)):
         return file
     if path.is_dir():
