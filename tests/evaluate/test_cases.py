@@ -35,6 +35,12 @@ def test_each_group_has_its_own_cases_of_different_videos():
     ]
 
 
+def test_the_worst_cases_are_of_the_worst_videos_however_many_samples_tie():
+    ious = {video: [0, 0.8, 0.9, 1] for video in "abcdefgh"} | {"y": [0, 0.1], "z": [0.3, 0.3]}
+    rows = sorted((row(video, x) for video in ious for x in ious[video]), key=lambda x: x.iou)
+    assert chosen(rows, 6)[-2:] == [("worst", "y", 0), ("worst", "z", 0.3)]
+
+
 def test_a_strip_shows_frames_truth_and_each_stream(copied_data, tmp_path, untrained):
     params = tiny_params(evaluate__rule="mean").evaluate
     evaluate("tiny", params, copied_data, tmp_path / "metrics", untrained)

@@ -9,6 +9,7 @@ import pandas as pd
 import pytest
 from report.made_by_hand import NASTY, SCORES, Page, add_cases, make_root, page_of, put
 
+import losh
 from losh.evaluate.overlays import TRUTH, draw_masks
 from losh.report.comparability import OTHER_SAMPLES, RunData
 from losh.report.precision import precision_lines
@@ -110,3 +111,22 @@ def test_no_column_of_the_top_table_is_hidden_on_a_phone(tmp_path, browser):
             "cells => cells.map(cell => cell.getBoundingClientRect().right)"
         )
         assert max(ends) <= 360 and page.evaluate("document.documentElement.scrollWidth") == 360
+
+
+def test_a_row_of_the_videos_leads_to_its_worst_case(tmp_path, browser):
+    params = make_root(tmp_path, {"folder": SCORES["folder"]})
+    add_cases(tmp_path, "folder")
+    add_table(tmp_path, video=["other", "v<1>"], iou=[0.9, 0.1])
+    assert "All 2, worst first" in page_of(tmp_path, params)
+    with browser.new_page() as page:
+        page.goto((tmp_path / "metrics/report/index.html").as_uri())
+        assert page.locator(".videos a").all_inner_texts() == ["v<1>"]
+        page.click(".videos a")
+        assert page.locator("h4:text('worst') + article:target img").count() == 5
+
+
+def test_a_head_with_a_fallback_is_compared_with_losh_sam2_by_that_name(tmp_path):
+    make_root(tmp_path, {"my_clips": SCORES["folder"] | {"untrained": {"j_and_f": 0.25}}})
+    header = page_of(tmp_path, losh.load_params(recipe="my_videos")).partition("</header>")[0]
+    assert "losh_sam2" in Page(header).text and "beside losh_sam2: my_clips" in header
+    assert not re.search("(?i)without LoSh|before training|pretrained", header)

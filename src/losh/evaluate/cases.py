@@ -8,9 +8,11 @@ sentence. Where sentences have outcomes, the worst of each kind get a strip too.
 """
 
 import shutil
+from collections import defaultdict
 from collections.abc import Iterator
 from operator import attrgetter
 from pathlib import Path
+from statistics import fmean
 from typing import Any
 
 import cv2
@@ -126,10 +128,10 @@ def _worse_frame(
 def write_comparison(
     setup: DatasetSetup, cases: list[tuple[str, ExpressionRow, float, np.ndarray]]
 ) -> None:
-    """Write strips of a frame and its masks before and after training to subjects/.
+    """Write strips of a frame and its masks by losh_sam2 and by the trained model to subjects/.
 
     Args:
-        cases: each one's group, its row, and the untrained model's quality and mask, bool [H, W].
+        cases: each one's group, its row, and losh_sam2's quality and mask, bool [H, W].
     """
     folder, written = setup.out / "subjects", []
     shutil.rmtree(folder, ignore_errors=True)
@@ -140,7 +142,7 @@ def write_comparison(
         pictures = {f"frame {row.shown.frame}": frame} | {
             label: draw_masks(grey(frame), mask, truth, TINT)
             for label, mask in (
-                (f"untrained: J&F {quality:.2f}", untrained),
+                (f"losh_sam2: J&F {quality:.2f}", untrained),
                 (f"trained: J&F {row.quality:.2f}", decode(row.shown.scored)),
             )
         }
@@ -154,8 +156,9 @@ def write_comparison(
 def choose(rows: list[ExpressionRow], count: int) -> list[tuple[str, ExpressionRow]]:
     """Pick a third best, a third median and a third worst rows, each with its group's name.
 
-    Each group comes from its third of the rows, so the groups are in order. Within a group each row
-    is of another video, as far as that third has videos: the frames of one clip fail alike.
+    The best and the median come from their third of the rows. The worst lie below these, and are
+    of the videos with the lowest means, which lead the report's table. Within a group each row is
+    of another video if possible: the frames of one clip fail alike.
 
     Args:
         rows: worst first.
@@ -164,12 +167,18 @@ def choose(rows: list[ExpressionRow], count: int) -> list[tuple[str, ExpressionR
     low, high = (len(rows) + 2) // 3, len(rows) - (len(rows) + 1) // 3
     middle = (len(rows) - 1) / 2
     median = [rows[i] for i in sorted(range(low, high), key=lambda i: (abs(i - middle), i))]
-    thirds = {"best": (rows[high:][::-1], 1), "median": (median, 0), "worst": (rows[:low], 2)}
-    return [
-        (name, row)
-        for name, (third, extra) in thirds.items()
-        for row in _of_many_videos(third, (count + extra) // 3)
-    ]
+    groups = {
+        "best": _of_many_videos(rows[high:][::-1], (count + 1) // 3),
+        "median": _of_many_videos(median, count // 3),
+    }
+    below = rows[: min(map(rows.index, groups["median"]), default=low)]
+    qualities = defaultdict(list)
+    for row in rows:
+        qualities[row.video, row.split].append(row.quality)
+    means = {video: fmean(own) for video, own in qualities.items()}
+    below.sort(key=lambda row: (means[row.video, row.split], row.video))
+    groups["worst"] = _of_many_videos(below, (count + 2) // 3)
+    return [(name, row) for name, group in groups.items() for row in group]
 
 
 def _of_many_videos(rows: list[ExpressionRow], count: int) -> list[ExpressionRow]:

@@ -140,7 +140,7 @@ class DatasetSection:
     """Scores of the model that training started from, by the keys of `rows`."""
     subjects: SubjectTable | None = None
     subject_cases: list[Case] = field(default_factory=list)
-    """A strip per subject, before and after training."""
+    """A strip per subject, of losh_sam2 and of the trained model."""
     outdated: str = ""
     """Whose scores are those of an earlier run, and why: then nothing is compared."""
     confounders: list[str] = field(default_factory=list)
@@ -192,6 +192,16 @@ class DatasetSection:
         return [
             min(x, key=lambda one: one.about["text"] == one.about["short_text"]) for x in groups
         ]
+
+    @property
+    def case_of_video(self) -> dict[str, str]:
+        """Video -> its worst strip, as "3-1" for the first of the third group."""
+        places = [
+            (-case.about["quality"], case.about["video"], f"{i}-{j}")
+            for i, cases in enumerate(self.cases.values(), 1)
+            for j, case in enumerate(cases, 1)
+        ]
+        return {video: place for _, video, place in sorted(places)}
 
     @property
     def headline(self) -> ScoreRow | None:

@@ -123,6 +123,7 @@ def write_report(
         controls=_controls(text, [one.name for one in sections if not one.outdated], places),
         base=params.model.base,
         subject=_subject(params),
+        fallback=params.fallback_model,
         flow=[
             x
             for name in params.flow_datasets[:1]
@@ -159,6 +160,8 @@ def _subject(params: Params) -> str:
     """Name the model for the page's title."""
     if not params.train.epochs:
         return str(params.train.start.name)
+    if params.fallback_model:
+        return f"A trained head beside {params.fallback_model}"
     has_losh = params.model.short_stream or params.flow_datasets
     return f"LoSh on {params.model.base}" if has_losh else f"{params.model.base} without LoSh"
 
