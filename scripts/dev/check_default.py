@@ -1,4 +1,4 @@
-"""Check that the default beats its control, and that each of LoSh's parts trains in it.
+"""Check that the default beats its control, trains each of LoSh's parts, and masks the examples.
 
 Usage: python scripts/dev/check_default.py [--train]
 
@@ -10,6 +10,7 @@ Otherwise the score is compared with the recorded control.
 import argparse
 import json
 import os
+import runpy
 import subprocess
 from fnmatch import fnmatch
 from pathlib import Path
@@ -33,6 +34,8 @@ LOWEST = 0.68
 """Of mean IoU: above the best trivial baseline's 0.663."""
 LEAST_GAIN = 0.10
 """In mean IoU, over the control. Its score in `RECORDED` plus this lies above `LOWEST`."""
+LEAST_OF_EXAMPLES = 0.75
+"""IoU in each frame. Three seeds give 0.84 or more, and a wrong object gives 0."""
 OUTPUTS = ("data/", "metrics/")
 
 
@@ -136,6 +139,26 @@ def check_parts() -> None:
     print(f"each of these ran and gave a gradient: {', '.join(acts)}")
 
 
+def check_examples() -> None:
+    """Refuse, by a UserError, a default that misses an object of the demo or of examples/."""
+    import losh
+    from losh.data.moving_shapes.language import Mix
+    from losh.data.moving_shapes.render import render_clip
+    from losh.video_tool.demo.page import EXAMPLE, SENTENCE
+
+    truth = render_clip(900174, 24, 192, 256, Mix(colours=("red", "green", "blue")))  # that clip
+    names = [f"{one.look.colour} {one.look.shape}" for one in truth.scene.shapes]
+    program, model = runpy.run_path("examples/predict.py"), losh.load(DEFAULT_MODEL)
+    for clip, text in [(EXAMPLE, SENTENCE), *((program["CLIP"], x) for x in program["SENTENCES"])]:
+        masks = model.segment(clip, text)
+        true = truth.masks[:, next(i for i, name in enumerate(names) if name in text)]
+        ious = (masks & true).sum((1, 2)) / (masks | true).sum((1, 2))
+        found = f'"{text}" has an IoU of {ious.mean():.2f}, and {ious.min():.2f} in its worst frame'
+        if ious.min() < LEAST_OF_EXAMPLES:
+            raise UserError(found, "Offer an example that the default masks with several seeds")
+        print(found)
+
+
 def _make_run() -> None:
     if subprocess.run(["make", "run"], check=False).returncode:
         raise UserError("`make run` failed", "See above")
@@ -146,3 +169,4 @@ if __name__ == "__main__":
     parser.add_argument("--train", action="store_true", help="also if dvc.lock is up to date")
     friendly(check_default)(parser.parse_args().train)
     friendly(check_parts)()
+    friendly(check_examples)()

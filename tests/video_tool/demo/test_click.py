@@ -150,14 +150,24 @@ def test_clicks_and_picks_that_come_while_it_works_all_count(page, tracker):
     tracker.running.set()
     assert (mask_after(page, "candidate 2 of 2") == RIGHT).all()
 
+    tracker.running.clear()
+    press(page, "selects another", 10, 10)
+    page.locator("#frame img").click()  # without choosing a mode
+    tracker.running.set()
+    says(page, "the object of 2 points")
 
-def test_a_refused_request_keeps_the_work(page, tmp_path):
+
+def test_a_refused_or_repeated_request_keeps_the_work(page, tracker, tmp_path):
     mask_it(page)
     click(page, "removes", 20, 48)
     page.locator(LONG).fill("")
     page.click("#run")
     assert (mask_after(page, "sentence") == LEFT & TOP).all()
     page.locator(LONG).fill("the square")
+    page.locator(LONG).press("Enter")
+    says(page, "candidate 1 of 2")
+    assert tracker.searches == 1 and (mask_after(page, "1 point") == LEFT & TOP).all()
+    assert not page.evaluate("dispatchEvent(new Event('beforeunload', {cancelable: true}))")
     upload(page, other_clip(tmp_path, 30))
     says(page, "longer than 1 s")
     click(page, "adds", 60, 16)
@@ -270,12 +280,15 @@ def test_nothing_stale_is_offered_or_used(page, tmp_path):
     offers_no_export(page)
     exported(page, "COCO")
 
+    click(page, "removes", 20, 48)
     upload(page, other_clip(tmp_path))
     offers_no_export(page)
-    page.locator("#masks a[download]").wait_for(state="detached")
-    page.click("#export")
-    says(page, "the masks are those of first.mp4")
+    old = page.locator("#masks a[download], #overlay video, #candidates img, #frame img")
+    old.first.wait_for(state="detached")
+    page.click("#undo")
+    says(page, "no masks yet")
+    assert not old.count()
     box = page.locator("#message").bounding_box()
     assert 0 <= box["y"] <= 900 - box["height"], "in sight of who presses the button"
-    upload(page, first)
+    mask_it(page)
     assert (mask_after(page, "candidate 1 of 2") == LEFT).all()

@@ -57,7 +57,8 @@ def mask_after(page: Any, message: str) -> np.ndarray:
     with page.expect_download() as download:
         page.locator("#masks a[download]").first.click()
     with zipfile.ZipFile(download.value.path()) as archive:
-        return np.asarray(Image.open(archive.open("png/00005.png"))) > 0
+        last = max(name for name in archive.namelist() if name.endswith(".png"))
+        return np.asarray(Image.open(archive.open(last))) > 0
 
 
 def mask_it(page: Any, sentence: str = "the square") -> None:
@@ -80,9 +81,12 @@ def press(page: Any, mode: str, x: int, y: int) -> None:
     page.locator("#mode label", has_text=mode).click()
     image = page.locator("#frame img")
     box = image.bounding_box()
-    scale = min(box["width"] / 80, box["height"] / 64)
-    position = {"x": box["width"] / 2 + (x - 40) * scale, "y": box["height"] / 2 + (y - 32) * scale}
-    image.click(position=position)
+    width, height = image.evaluate(
+        "async one => (await one.decode(), [one.naturalWidth, one.naturalHeight])"
+    )
+    scale = min(box["width"] / width, box["height"] / height)
+    left, top = (box["width"] - width * scale) / 2, (box["height"] - height * scale) / 2
+    image.click(position={"x": left + x * scale, "y": top + y * scale})
 
 
 def click(page: Any, mode: str, x: int, y: int) -> None:

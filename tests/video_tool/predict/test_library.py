@@ -124,8 +124,8 @@ def test_the_example_prints_places_frame_by_frame(place, tmp_path, monkeypatch, 
     runpy.run_path(str(example), run_name="__main__")
     lines = capsys.readouterr().out.splitlines()
     assert [line for line in lines if line.endswith("% of all pixels")] == lines[1:3]
-    assert lines[1].startswith("the large orange square: ")
-    assert [line.split(":")[0] for line in lines[3:]] == [f"frame {t}" for t in range(36)]
+    assert lines[1].startswith("the blue triangle: ")
+    assert [line.split(":")[0] for line in lines[3:]] == [f"frame {t}" for t in range(24)]
     assert list(tmp_path.iterdir()) == []
 
 

@@ -17,7 +17,7 @@ from losh.core.media.resizing import resize_mask
 from losh.core.media.videos import frames_from
 from losh.errors import UserError
 from losh.video_tool.demo.masking import stored_masks
-from losh.video_tool.demo.session import Search
+from losh.video_tool.demo.session import NO_MASKS, Search
 from losh.video_tool.predict.candidate_picture import draw_tiles
 from losh.video_tool.predict.clips import Clip
 from losh.video_tool.predict.corrections import Part
@@ -31,6 +31,11 @@ HINT = {
     True: "A box (two clicks, on opposite corners) and another object are left out of the mask.",
 }
 """Both by `Search.is_inverse`."""
+BACK_TO_ADD = f"""(...given) => {{
+    if (given[2] == "{ANEW}") document.querySelector("#mode input[value='{ADD}']").click()
+    return given
+}}"""
+"""After another object is selected, the next click improves it, even before the server answers."""
 GREEN, RED, WHITE = COLOURS[3], COLOURS[1], (255, 255, 255)
 Values = dict[Any, Any]
 """Component -> its new value."""
@@ -96,6 +101,10 @@ class CorrectionPanel:
             self.slider: gr.Slider(maximum=max(1, clip.count - 1), value=_frame_with_mask(search)),
         }
 
+    def cleared(self) -> Values:
+        """Return the components' values without a search."""
+        return {self.gallery: gr.Gallery([], selected_index=None)} | self._redrawn(None)
+
     def connect(
         self,
         track: Callable[[Search, tuple[Part, ...], Any], Search],
@@ -127,7 +136,7 @@ class CorrectionPanel:
             search: Search | None, t: int, join: bool, click: gr.SelectData, progress: Any = bar
         ) -> Any:
             if search is None:
-                return gr.skip()
+                return fail(UserError(*NO_MASKS), "")
             kept = search.results[-1].parts if join else ()
             return correct(search, (*kept, click.index + 1), t, progress)
 
@@ -135,7 +144,7 @@ class CorrectionPanel:
             search: Search | None, t: int, mode: str, click: gr.SelectData, progress: Any = bar
         ) -> Any:
             if search is None:
-                return gr.skip()
+                return fail(UserError(*NO_MASKS), "")
             (x, y), corner = click.index, search.corner
             prompt = Prompt(t, point=(x, y), exclude=mode == (ADD if search.is_inverse else REMOVE))
             if mode == BOX:
@@ -150,7 +159,7 @@ class CorrectionPanel:
 
         def undo(search: Search | None) -> Any:
             if search is None:
-                return gr.skip()
+                return fail(UserError(*NO_MASKS), "")
             if search.corner:
                 return self._redrawn(replace(search, corner=None))
             search = replace(search, results=search.results[:-1] or search.results)
@@ -162,13 +171,8 @@ class CorrectionPanel:
 
         shown = [self.search, self.shown_frame]
         self.gallery.select(pick, [*shown, self.join], **event)
-        self.frame.select(point, [*shown, self.mode], **event)
+        self.frame.select(point, [*shown, self.mode], js=BACK_TO_ADD, **event)
         self.undo.click(undo, self.search, **event)
-        quiet: dict[str, Any] = {"show_progress": "hidden", "api_visibility": "private"}
-        # After another object is selected, the next click improves it.
-        self.frame.select(
-            lambda mode: ADD if mode == ANEW else gr.skip(), self.mode, self.mode, **quiet
-        )
         # The frame is drawn by this event alone, so it is always the slider's.
         gr.on(
             [self.slider.change, self.revision.change],
@@ -176,17 +180,18 @@ class CorrectionPanel:
             [self.search, self.slider],
             [self.frame, self.shown_frame],
             trigger_mode="always_last",
-            **quiet,
+            show_progress="hidden",
+            api_visibility="private",
         )
 
-    def _redrawn(self, search: Search) -> Values:
+    def _redrawn(self, search: Search | None) -> Values:
         """Return the values that store a search, and make the page ask for its frame."""
         return {self.search: search, self.revision: next(self._revisions)}
 
     def _draw(self, search: Search | None, moment: float | None) -> Any:
         """Show a frame with its mask, its boxes and points, and the first corner of a box."""
         if search is None or moment is None:
-            return gr.skip()
+            return gr.skip() if search else {self.frame: None}
         try:
             clip, masks = self.open_clip(search.path), stored_masks(search.results[-1].folder)
         except UserError as error:

@@ -154,7 +154,8 @@ def mask_clip(
     shutil.rmtree(masks)
     warnings = [*subjects.lines, *warnings_about(subjects.searched, model)]
     chosen = [choice.describe(subjects.searched[0], "a click on it takes it")] if choice else []
-    notes = [f"masked {summary.frames} frames", *chosen, *warnings, *summary.notes]
+    masked = f"masked {summary.frames} frame{'s' * (summary.frames != 1)}"
+    notes = [masked, *chosen, *warnings, *summary.notes]
     return notes, pd.DataFrame(rows)
 
 
@@ -196,4 +197,4 @@ def export(
         archive = shutil.make_archive(str(path), "zip", path)
         shutil.rmtree(path)
         path = Path(archive)
-    return path, job.notes
+    return path, [note.partition("; --class")[0] for note in job.notes]  # the page has no options

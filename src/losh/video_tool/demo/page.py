@@ -18,16 +18,17 @@ from losh.video_tool.demo.masking import (
     shows_streams,
     stored,
 )
-from losh.video_tool.demo.session import Result, Search, Upload
+from losh.video_tool.demo.session import NO_MASKS, Result, Search, Upload
 from losh.video_tool.demo.storage import Storage
 from losh.video_tool.predict.clips import VideoFile
 from losh.video_tool.predict.corrections import Choice, Part
 from losh.video_tool.predict.inverse import Subjects, rank
 from losh.video_tool.predict.model import Model
+from losh.video_tool.predict.settings import READY_MODEL
 
-SENTENCE = "the large orange square that is right of the red square"
-"""Of the example clip, examples/shapes.mp4."""
-EXAMPLE = ROOT / "examples" / "shapes.mp4"
+SENTENCE = "a red circle going up"
+"""Of the example clip, which has only colours that the default trains on."""
+EXAMPLE = ROOT / "examples" / "three_shapes.mp4"
 REAL_EXAMPLE = ROOT / "examples" / "people.mp4", "the man in black walking to the table"
 """The clip and the sentence for zero-shot models."""
 MAX_AGE = 3600
@@ -35,6 +36,7 @@ MAX_AGE = 3600
 CSS = """
 /* Trimming in the browser fetches its code from the network. */
 #clip button[aria-label^="Trim video"] {display: none}
+#short ::placeholder {color: var(--body-text-color); opacity: .7}
 /* Messages and progress stay in sight of every button. */
 .gradio-container {overflow: clip !important}
 #message {position: sticky; bottom: 0; z-index: 100; background: var(--background-fill-secondary)}
@@ -44,6 +46,10 @@ CSS = """
 #message .error {color: #b91c1c; font-weight: 600}
 .dark #message .error {color: #fca5a5}
 """
+ASK_BEFORE_LEAVING = """() => addEventListener("beforeunload", event => {
+    if (document.querySelector("#frame img")) event.preventDefault()
+})"""
+"""A reload starts a new session, without the corrections."""
 
 
 def build_page(
@@ -92,7 +98,7 @@ def build_page(
         return listening(listener)
 
     def take(path: str, search: Search | None) -> dict[Any, Any]:
-        """Show an upload. The work on an earlier clip stays, but its files are not offered."""
+        """Show an upload. Unless it is refused or the same clip, it clears the page."""
         try:
             folder = storage.new_folder()
             preview = playable(open_clip(path), folder)
@@ -102,7 +108,8 @@ def build_page(
         if search and search.path == path and search.results[-1].folder.exists():
             return values | show(search)
         note = _html([f'click "Mask it" to mask {path}'], path)
-        return values | {message: note, archive: None, exported: None}
+        cleared = dict.fromkeys([*outputs, state]) | (panel.cleared() if panel else {})
+        return values | cleared | {message: note}
 
     def track(search: Search, parts: tuple[Part, ...], progress: Any) -> Search:
         """Mask the clip, and add the result to the search."""
@@ -133,7 +140,7 @@ def build_page(
             if not given:
                 raise UserError("there is no clip", "Upload one")
             search = Search(given.path, sentence, short)
-            if last and last.is_fresh(search):  # a double click
+            if last and last.answers(search):  # a new search would drop the corrections
                 return show(last)
             progress(0, "reading the clip and the sentence")
             model.check_wording([sentence])
@@ -151,23 +158,19 @@ def build_page(
             return fail(error, given.path if given else "")
 
     def fail(error: UserError, path: str) -> dict[Any, Any]:
+        if "losh.load" in str(error):  # the page cannot take another model
+            error = UserError(error.what, f"For any video, start `losh demo --model {READY_MODEL}`")
         return {message: _html([str(error)], path, "error")}
 
     def save(
         search: Search | None,
-        given: Upload | None,
         label: str,
         invert: bool,
         progress: Any = gr.Progress(),  # noqa: B008
     ) -> dict[Any, Any]:
         try:
             if search is None:
-                raise UserError("there are no masks yet", 'Click "Mask it" first')
-            if given and given.path != search.path and not given.is_refused:
-                raise UserError(
-                    f"the masks are those of {search.path}, and another clip is chosen",
-                    'Click "Mask it", or upload that clip again',
-                )
+                raise UserError(*NO_MASKS)
             video, folder = open_clip(search.path), search.results[-1].folder
             with keeping(search.files, progress):
                 file, notes = export(video, folder, label, invert, made_by)
@@ -257,11 +260,11 @@ def build_page(
         page.load(lambda: example and Upload(example), **in_turn | {"outputs": source})
         clip.clear(lambda: None, **in_turn | {"outputs": source})
         for sent in (upload, clip):
-            taken = {"outputs": [source, clip, state, *outputs], "show_progress": "full"}
+            taken = {"outputs": [source, clip, *event["outputs"]], "show_progress": "full"}
             sent.upload(take, [sent, state], **in_turn | taken)
         gr.on([form.change, invert.change], lambda: None, **in_turn | {"outputs": exported})
         gr.on([start.click, sentence.submit], run, [state, source, sentence, short], **event)
-        write.click(save, [state, source, form, invert], **event | {"outputs": [message, exported]})
+        write.click(save, [state, form, invert], **event | {"outputs": [message, exported]})
         actions = [
             start.click,
             write.click,
@@ -271,6 +274,7 @@ def build_page(
             overlaid.play,
         ]
         if panel:
+            page.load(None, js=ASK_BEFORE_LEAVING)
             panel.connect(track, show, fail, **event)
             actions += [panel.slider.change, panel.revision.change]
         gr.on(actions, keep, [state, source], queue=False, api_visibility="private")

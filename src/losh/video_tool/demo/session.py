@@ -10,6 +10,8 @@ from losh.video_tool.candidates.candidate import Ranking
 from losh.video_tool.predict.corrections import Part
 from losh.video_tool.pretrained.prompts import Prompt
 
+NO_MASKS = "there are no masks yet, or the demo was started again", 'Click "Mask it"'
+
 
 class Upload(NamedTuple):
     """The clip that "Mask it" takes."""
@@ -38,7 +40,7 @@ class Result(NamedTuple):
 
 @dataclass(frozen=True)
 class Search:
-    """A visitor's last search. Clicks refer to it, whatever was typed or uploaded since."""
+    """A visitor's last search. Clicks refer to it, whatever was typed since."""
 
     path: str
     sentence: str
@@ -57,7 +59,7 @@ class Search:
         """What it has on the server."""
         return [Path(self.path), *(result.folder for result in self.results)]
 
-    def is_fresh(self, request: "Search") -> bool:
-        """Whether it answers that request, is uncorrected, and still has its files."""
-        asked = [(one.path, one.sentence, one.short) for one in (self, request)]
-        return asked[0] == asked[1] and len(self.results) == 1 and all(map(Path.exists, self.files))
+    def answers(self, request: "Search") -> bool:
+        """Whether it is of that clip and those texts, and still has its files."""
+        asked = [(one.path, one.sentence.split(), one.short.split()) for one in (self, request)]
+        return asked[0] == asked[1] and all(map(Path.exists, self.files))
