@@ -4,6 +4,7 @@ import json
 
 import pytest
 from report.made_by_hand import Page, make_root, page_of, put
+from safetensors.numpy import save_file
 
 from losh.commands.summary import print_summary
 
@@ -84,15 +85,30 @@ def test_the_suggested_experiment_changes_something(epochs, start, change, shown
     assert f"dvc exp run -S {change} change" in str(lines)
 
 
-def test_an_interval_needs_two_clips(shown, tmp_path):
+def test_an_interval_needs_eight_clips(shown, tmp_path):
     table = tmp_path / "data/evaluate/folder/expressions.csv"
-    put(table, "video,split\na,test\nb,test\nc,valid\nc,valid\n")
+    rows = [f"{video},test" for video in "abcdefgh"] + [f"{x},valid" for x in "ijklmnoo"]
+    put(table, "\n".join(["video,split", *rows]))
     test = {"mean_iou": 0.5, "mean_iou_interval": {"low": 0.4, "high": 0.6}}
     _, page = shown({"test": test, "valid": {"mean_iou": 0.5}} | COUNTS)
-    assert "An interval needs two clips, and there is only one in valid." in page
+    assert "An interval needs 8 clips or recordings, and there are fewer in valid." in page
     assert "Other scores without one" not in page
-    put(table, "video,split\na,test\n")
-    assert "two clips, and only one was scored" in shown({"mean_iou": 0.5} | COUNTS)[1]
+    put(table, "video,split\na,test\nb,test\n")
+    assert "recordings, and fewer were scored" in shown({"mean_iou": 0.5} | COUNTS)[1]
+
+
+def test_an_untrained_file_is_named_by_what_it_holds(shown, tmp_path):
+    config = {"model": {"base": "referformer", "short_stream": False}}
+    save_file({}, tmp_path / "a.safetensors", {"losh": json.dumps(config)})
+    lines, _ = shown({"mean_iou": 0.5} | COUNTS, train__epochs=0, train__start_from="a.safetensors")
+    assert "referformer 0.500" in str(lines) and "LoSh" not in str(lines)
+
+
+def test_a_submission_without_public_masks_is_named_in_place_of_scores(shown):
+    advice = "upload data/evaluate/folder/submission.zip to get it"
+    lines, page = shown({"samples": 0, "skipped": 0, "submission": advice})
+    assert f"the score comes from the benchmark's server; {advice}" in str(lines) and advice in page
+    assert "0 samples" not in str(lines) and "pictures" not in str(lines)
 
 
 @pytest.mark.parametrize("brief", [False, True])

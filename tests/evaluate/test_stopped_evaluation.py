@@ -8,7 +8,6 @@ import torch
 from fixtures.scored_datasets import OUT, outputs, score, take_dataset
 
 from losh.core.reuse import cache_key
-from losh.evaluate import shards
 from losh.evaluate.score_cache import FinishedParts
 from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import load_model, save_model
@@ -31,7 +30,7 @@ def passes(tmp_path, monkeypatch):
 
 
 def stop_after(count, model, **changes):
-    """Interrupt an evaluation when it has kept so many videos or batches; return their files."""
+    """Interrupt an evaluation when it has kept so many videos' or batches' masks; return these."""
     write, files = FinishedParts.write, []
 
     def write_and_stop(self, *arguments):
@@ -63,8 +62,10 @@ def test_a_resumed_evaluation_repeats_nothing_and_writes_the_same_bytes(kind, un
 def test_only_a_damaged_batch_is_predicted_again(untrained, passes):
     take_dataset("a2d_sentences")
     whole, needed = score(untrained, batch_size=2), passes.copy()
-    second = stop_after(3, untrained, batch_size=2)[1]
-    second.write_bytes(second.read_bytes()[:-30])
+    masks = stop_after(3, untrained, batch_size=2)
+    second = masks[1]
+    for part in {*second.parent.glob("*.zip")} - {*masks} | {second}:  # with all scores
+        part.write_bytes(part.read_bytes()[:-30])
     passes.clear()
     assert score(untrained, batch_size=2) == whole
     assert passes == [needed[1], *needed[3:]]
@@ -83,7 +84,9 @@ def test_nothing_of_other_inputs_is_reused(change, untrained, passes, monkeypatc
         monkeypatch.setattr(cache_key, "code_digest", lambda _: "edited")
     elif change in files:
         file = Path(files[change])
-        file.write_text(file.read_text().replace("green", "blue").replace('256": "', '256": "0'))
+        file.write_text(
+            file.read_text().replace("green", "blue").replace('digest": "', 'digest": "0')
+        )
     passes.clear()
     score(model, threshold=0.4 if change == "parameter" else 0.5)
     assert len(passes) == 2
@@ -91,9 +94,32 @@ def test_nothing_of_other_inputs_is_reused(change, untrained, passes, monkeypatc
 
 def test_the_work_outlives_an_edit_during_the_run(untrained, passes, monkeypatch):
     take_dataset("folder")
-    digests = iter(["first", "edited", "first", "first"])
-    monkeypatch.setattr(shards, "code_identity", lambda *_: next(digests))
-    assert score(untrained) == score(untrained) and len(passes) == 2
+    run = Predictor.run
+    with pytest.MonkeyPatch.context() as edited:
+
+        def edit_and_run(*given):
+            edited.setattr(cache_key, "code_digest", lambda _: "edited")
+            return run(*given)
+
+        edited.setattr(Predictor, "run", edit_and_run)
+        first = score(untrained, keeps=True)
+    assert score(untrained, keeps=True) == first and len(passes) == 2
+
+
+def test_an_edit_writes_its_files_for_all_videos_after_a_stop(untrained, monkeypatch, capsys):
+    take_dataset("folder")
+    run = Predictor.run
+
+    def writing(self, clips, long, *others):
+        (OUT / "own").mkdir(exist_ok=True)
+        (OUT / "own" / long[0]).touch()
+        return run(self, clips, long, *others)
+
+    monkeypatch.setattr(Predictor, "run", writing)
+    stop_after(1, untrained, keeps=True)
+    score(untrained, keeps=True)
+    assert len([*(OUT / "own").iterdir()]) == 2
+    assert "each run computes all videos" in capsys.readouterr().out
 
 
 def test_a_video_that_does_not_fit_is_read_in_shorter_chunks(untrained, monkeypatch, capsys):

@@ -6,11 +6,13 @@ from pathlib import Path
 
 import pytest
 from fixtures.dataset_fixtures import make_refer_youtube_vos
+from fixtures.mevis_fixture import make_mevis
 from fixtures.scored_datasets import score
 from fixtures.tiny_training import store_dataset
 
 from losh.core.params import PublishedParams
 from losh.data.sample_digest import record_left_out
+from losh.evaluate.subset import mark_trial
 
 
 def store(monkeypatch, name, *gone):
@@ -34,3 +36,21 @@ def test_missing_videos_count_where_they_are_scored_or_trained_on(untrained, tmp
     score(untrained)
     main = json.loads(Path("metrics/main/d.json").read_text())["main"]["d"]
     assert main["subset"] == f"{scored}, {trained}, in other, {trained}"
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("fault", ["none", "a missing video", "a skipped video", "a trial"])
+def test_a_submission_is_named_and_called_incomplete(fault, untrained, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    make_mevis(source := tmp_path / "d", train=0, valid_u=0, valid=2, num_frames=2)
+    if fault == "a missing video":
+        shutil.rmtree(source / "valid/JPEGImages/valid000001")
+    monkeypatch.setenv("LOSH_D", str(source))
+    store_dataset(Path(), Path("data"), "d", PublishedParams(kind="mevis"))
+    if fault == "a skipped video":
+        Path("data/frames/d/valid000001.zip").unlink()
+    mark_trial(score(untrained, on_error="skip"), "d", 8 * (fault == "a trial"))
+    scores = json.loads(Path("metrics/eval/d.json").read_text())
+    assert "data/evaluate/d/submission.zip" in scores["submission"]
+    assert ("incomplete" in scores["submission"]) == (fault != "none")
+    assert ("subset" in scores) == (fault == "a trial")

@@ -11,7 +11,7 @@ from markupsafe import Markup
 from losh.core.params.no_effect import unread_keys, unread_notes
 from losh.core.runtime.files import read_json
 from losh.core.runtime.spreadsheets import read_cells
-from losh.evaluate.bootstrap import read_table
+from losh.evaluate.bootstrap import has_few_clips, read_table
 from losh.evaluate.main_scores import GIVEN, SUBSET, main_keys, marks_of
 from losh.report.by_video import VideoTable, video_table
 from losh.report.charts import interval_chart, jpeg_uri, time_chart
@@ -134,13 +134,13 @@ class DatasetSection:
     """How the data of `earlier` differ (`RunData.unlike`)."""
     splits: list[str] = field(default_factory=list)
     """Those that are scored separately."""
-    one_clip: list[str] = field(default_factory=list)
-    """The splits that have a single clip; "" stands for all samples."""
+    few_clips: list[str] = field(default_factory=list)
+    """The splits with too few clips for an interval; "" stands for all samples."""
     untrained: dict[str, float] = field(default_factory=dict)
     """Scores of the model that training started from, by the keys of `rows`."""
     subjects: SubjectTable | None = None
     subject_cases: list[Case] = field(default_factory=list)
-    """A strip per subject, before and after training."""
+    """A strip per subject, of losh_sam2 and of the trained model."""
     outdated: str = ""
     """Whose scores are those of an earlier run, and why: then nothing is compared."""
     confounders: list[str] = field(default_factory=list)
@@ -194,6 +194,16 @@ class DatasetSection:
         ]
 
     @property
+    def case_of_video(self) -> dict[str, str]:
+        """Video -> its worst strip, as "3-1" for the first of the third group."""
+        places = [
+            (-case.about["quality"], case.about["video"], f"{i}-{j}")
+            for i, cases in enumerate(self.cases.values(), 1)
+            for j, case in enumerate(cases, 1)
+        ]
+        return {video: place for _, video, place in sorted(places)}
+
+    @property
     def headline(self) -> ScoreRow | None:
         """The score at the top of the page: the first of HEADLINES, else the first score."""
         ends = [(end, row) for end in (*HEADLINES, "") for row in self.rows]
@@ -209,9 +219,9 @@ class DatasetSection:
 
     @property
     def unexplained(self) -> bool:
-        """Whether a score lacks an interval although it is no AP and not of a single clip."""
-        return "" not in self.one_clip and any(
-            not (row.interval or row.average_precision or _split_of(row) in self.one_clip)
+        """Whether a score lacks an interval although it is no AP and not of a few clips."""
+        return "" not in self.few_clips and any(
+            not (row.interval or row.average_precision or _split_of(row) in self.few_clips)
             for row in self.rows
         )
 
@@ -279,7 +289,7 @@ def dataset_section(
         changed=changed,
         unlike=data.unlike(other),
         splits=splits,
-        one_clip=[] if samples is None else _of_one_clip(samples, splits),
+        few_clips=[] if samples is None else _of_few_clips(samples, splits),
         subset=scores.get(SUBSET, ""),
         untrained=numbers(scores.get(UNTRAINED, {})),
         subjects=subject_table(evaluated),
@@ -330,11 +340,11 @@ def _with_caveats(rows: list[ScoreRow], data: RunData, other: RunData) -> list[S
     ]
 
 
-def _of_one_clip(table: pd.DataFrame, splits: list[str]) -> list[str]:
-    """Return `DatasetSection.one_clip`, by the table of samples."""
+def _of_few_clips(table: pd.DataFrame, splits: list[str]) -> list[str]:
+    """Return `DatasetSection.few_clips`, by the table of samples."""
     if not splits:
-        return [""] if table["video"].nunique() == 1 else []
-    return [split for split in splits if table["video"][table["split"] == split].nunique() == 1]
+        return [""] if has_few_clips(table) else []
+    return [split for split in splits if has_few_clips(table[table["split"] == split])]
 
 
 def read_cases(folder: Path) -> dict[str, list[Case]]:

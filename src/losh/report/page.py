@@ -18,6 +18,7 @@ from losh.core.runtime.layout import DATA_METRICS
 from losh.core.runtime.timing import read_records
 from losh.data.flow.quality import flow_warning
 from losh.errors import UserError
+from losh.evaluate.bootstrap import FEWEST_CLIPS
 from losh.report.charts import Points, line_chart
 from losh.report.control import EFFECTS, Control, recorded_control
 from losh.report.dataset import Case, Workspace, dataset_section, read_points
@@ -123,6 +124,7 @@ def write_report(
         controls=_controls(text, [one.name for one in sections if not one.outdated], places),
         base=params.model.base,
         subject=_subject(params),
+        fallback=params.fallback_model,
         flow=[
             x
             for name in params.flow_datasets[:1]
@@ -159,6 +161,8 @@ def _subject(params: Params) -> str:
     """Name the model for the page's title."""
     if not params.train.epochs:
         return str(params.train.start.name)
+    if params.fallback_model:
+        return f"A trained head beside {params.fallback_model}"
     has_losh = params.model.short_stream or params.flow_datasets
     return f"LoSh on {params.model.base}" if has_losh else f"{params.model.base} without LoSh"
 
@@ -239,4 +243,6 @@ _JINJA = Environment(
 def render(**content: Any) -> str:
     """Fill the template; everything but our own SVG and style is escaped."""
     style = Markup((TEMPLATES / "page.css").read_text(encoding="utf-8"))
-    return _JINJA.get_template("page.html.j2").render(style=style, **content)
+    return _JINJA.get_template("page.html.j2").render(
+        style=style, fewest_clips=FEWEST_CLIPS, **content
+    )

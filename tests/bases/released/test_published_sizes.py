@@ -34,8 +34,11 @@ def released(base: str, folder: Path, **more: object) -> Path:
     return path
 
 
-def sizes(path: Path) -> tuple[int, int, int]:
-    return tuple(config_of(path)[key] for key in ("window", "short_side", "long_side"))
+def sizes(path: Path, kind: str = "folder") -> tuple[int, int, int]:
+    """Return the window and the sides at which a model file is scored on a kind of dataset."""
+    protocol = "youtube_vos" if kind == "folder" else reader_class(kind).protocol
+    size = Options(protocol, own_text=kind == "folder").input_size(config_of(path))
+    return config_of(path)["window"], size.short_side, size.long_side
 
 
 @pytest.mark.parametrize("data", ["a2d_to_jhmdb", "youtube_vos_to_davis"])
@@ -52,7 +55,7 @@ def test_both_routes_have_the_sides_of_the_published_recipe(base, data, tmp_path
         size = options.input_size(config_of(params.train.start.file))
         assert (size.short_side, size.long_side) == published
         import_for_scoring(source, dataset.kind, out := tmp_path / "out.safetensors")
-        assert sizes(out)[1:] == published
+        assert sizes(out, dataset.kind)[1:] == published
 
 
 @pytest.mark.parametrize(

@@ -17,14 +17,12 @@ from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.params import FolderParams, PublishedParams, ZeroShotParams
 from losh.core.reuse import cache_key, digests
-from losh.core.runtime.files import write_json
 from losh.data import frames
 from losh.data.clips.samples import read_expressions
 from losh.data.download import download
 from losh.data.download.versions import version_of
 from losh.data.flow import compute
 from losh.networks.pretrained.weights import Weights
-from losh.video_tool.candidates.stored import write_candidates
 from losh.video_tool.trained_head import untrained
 from losh.video_tool.zero_shot import find
 
@@ -88,30 +86,46 @@ def test_only_the_project_removes_the_searches_of_other_parameters(searched):
     assert len(list(Path("scratch/find_candidates/tiny").iterdir())) == 1
 
 
-def test_a_video_that_the_stage_left_out_is_searched_once(tiny_data, monkeypatch):
+@pytest.fixture
+def late(tiny_data, monkeypatch):
+    """Give a function that asks for a video outside the stage, and counts all searches so far."""
     store = FrameStore(tiny_data / "frames/tiny")
-    video, folder = StoredVideo(store, min(store.videos)), Path("data/candidates/tiny")
-    search = Mock(side_effect=lambda *given: write_candidates(given[-1].target, {"a": []}))
-    monkeypatch.setattr(untrained, "find_in_stored_video", search)
+    video, search = StoredVideo(store, min(store.videos)), Mock(return_value={"a": []})
+    monkeypatch.setattr(find, "find_weights", lambda name: Weights(name, None, "1"))
+    monkeypatch.setattr(find, "find_in_video", search)
+
+    def ask(**changes):
+        searches = find.Searches("losh_sam2", ZeroShotParams(**changes))
+        assert untrained.stored_answers(Path("data/candidates/tiny"), video, searches) == {"a": []}
+        return search.call_count
+
+    return ask
+
+
+def test_a_video_that_the_stage_left_out_is_searched_once(late):
     for place in (copy("tmp1"), copy("standalone/tmp2"), nullcontext()):
         with place:
-            write_json(folder / "index.json", {"fallback": "losh_sam2"})
-            found = untrained.stored_answers(folder, video, [("a", "a")], ZeroShotParams())
-        assert found == {"a": []} and search.call_count == 1
+            assert late() == 1
+    (file,) = Path("scratch/find_candidates/tiny").glob("*.gz")
+    file.write_bytes(file.read_bytes()[:-9])
+    assert [late(), late()] == [2, 2]
 
 
-def test_a_late_search_serves_only_machines_that_would_search_alike(tiny_data, monkeypatch):
-    store = FrameStore(tiny_data / "frames/tiny")
-    video, folder = StoredVideo(store, min(store.videos)), Path("data/candidates/tiny")
-    search = Mock(side_effect=lambda *given: write_candidates(given[-1].target, {"a": []}))
-    monkeypatch.setattr(untrained, "find_in_stored_video", search)
-    write_json(folder / "index.json", {"fallback": "losh_sam2"})
+def test_the_stage_and_the_fallback_take_a_late_search(late, tiny_data, tmp_path):
+    root = shutil.copytree(tiny_data, tmp_path / "copy")
+    table = read_expressions(root / "short_text/tiny.csv")
+    first, scored = min(table["video"]), {*table["video"][table["split"] != "train"]}
+    assert late() == 1
+    wanted = {video: find.Search(table[table["video"] == video]) for video in (first, *scored)}
+    find.find_candidates("tiny", "losh_sam2", ZeroShotParams(), root, fallback=wanted)
+    find.find_candidates("tiny", "losh_sam2", ZeroShotParams(), root)
+    assert late() == len(wanted)
 
+
+def test_a_late_search_serves_only_machines_that_would_search_alike(late, monkeypatch):
     def searches(device, quality="auto"):
-        monkeypatch.setattr(untrained, "pick_device", lambda: torch.device(device), raising=False)
-        params = ZeroShotParams(quality=quality, precision="fp32")
-        untrained.stored_answers(folder, video, [("a", "a")], params)
-        return search.call_count
+        monkeypatch.setattr(find, "pick_device", lambda: torch.device(device))
+        return late(quality=quality, precision="fp32")
 
     assert [searches("cpu"), searches("cuda"), searches("cuda", "fast")] == [1, 2, 2]
     monkeypatch.setattr(cache_key, "library_versions", lambda *_: {"torch": "another"})

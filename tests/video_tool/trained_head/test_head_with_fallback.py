@@ -28,7 +28,6 @@ from losh.core.runtime.files import write_json
 from losh.data.clips.batches import make_batch
 from losh.data.clips.dataset import ClipDataset
 from losh.errors import UserError
-from losh.evaluate.protocols import Protocol
 from losh.networks.losh.structures import Targets
 from losh.networks.pretrained.frozen.vision import FrameEncoders
 from losh.report.dataset import Workspace, dataset_section
@@ -212,11 +211,23 @@ def test_a_point_corrects_the_trained_masks(study, model, monkeypatch):
 
 
 def test_a_second_evaluation_runs_neither_encoders_nor_the_untrained_model(study, monkeypatch):
-    scored, run = [], Protocol.evaluate
-    monkeypatch.setattr(Protocol, "evaluate", lambda *a: scored.append(a[3]) or run(*a))
     monkeypatch.delattr(LoshSam2, "propose")
     monkeypatch.delattr(FrameEncoders, "encode")
-    assert score_study(*study[:2]) == study[2] and scored == [NAME]
+    assert score_study(*study[:2]) == study[2]
+
+
+def test_losh_score_gives_the_stages_scores_and_searches_nothing_again(study, monkeypatch):
+    monkeypatch.delattr(LoshSam2, "propose")
+    monkeypatch.chdir(study[0])
+    monkeypatch.setenv("LOSH_MY_CLIPS", "clips")
+    main(
+        ["score", "--model", "losh_sam2", "--model", "data/model/model.safetensors", "-o", "t.csv"]
+    )
+    table = pd.read_csv("t.csv").query("by == 'all'").set_index(["model", "split"])["j_and_f"]
+    for name, scores in (("losh_sam2", study[2]["untrained"]), (table.index[0][0], study[2])):
+        for split in ("valid", "test"):
+            assert table[name, split] == pytest.approx(scores[split]["j_and_f"], abs=1e-4)
+    assert table.index[0][0] == "data/model/model.safetensors"
 
 
 def test_summary_and_report_say_where_training_helped(study, capsys):

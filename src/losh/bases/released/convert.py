@@ -232,7 +232,7 @@ def import_checkpoint(
 
 
 def import_for_scoring(source: Path, kind: str, out: Path, params: Params | None = None) -> None:
-    """Write a released checkpoint as a model file that has its published size on a dataset.
+    """Write a released checkpoint as a model file, if its published size on a dataset is known.
 
     As in the workflow, the options of the user's own import beside `source` count.
 
@@ -248,7 +248,8 @@ def import_for_scoring(source: Path, kind: str, out: Path, params: Params | None
     if beside and beside.is_file() and is_made_of(source, beside):
         options = _options_of(read_model_file(beside, weights=False)[0])
     model, config = _converted(source, **options)
-    save_model(out, model, config | sides_on(config, kind, params.evaluate if params else None))
+    sides_on(config, kind, params.evaluate if params else None)
+    save_model(out, model, config)  # the workflow's bytes, so that both share their masks
 
 
 def _converted(

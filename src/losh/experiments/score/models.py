@@ -12,7 +12,7 @@ from losh.core.runtime.files import fingerprint
 from losh.core.runtime.hub import PREFIX, model_file
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError
-from losh.experiments.model_file import experiment_model, revision_model
+from losh.experiments.model_file import experiment_model, note_hidden_experiment, revision_model
 from losh.networks.losh.checkpoint import read_model_file
 from losh.networks.losh.header import GIVEN_MASKS
 
@@ -58,6 +58,8 @@ def find_candidate(name: str, folder: Path) -> Candidate:
         UserError: there is no such thing, or it is no model file.
     """
     path = Path(name)
+    if name in MODELS or path.is_file():
+        note_hidden_experiment(name)
     if name in MODELS:
         return Candidate(name, path, {})
     if path.is_file() and is_released(path):
