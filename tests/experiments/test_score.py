@@ -50,7 +50,7 @@ def predicted(tmp_path, monkeypatch):
 
 
 def project(kind="folder", **changes):
-    raw = tiny_raw({"d": {"kind": kind}}, evaluate__pictures=0, **changes)
+    raw = tiny_raw({"d": {"kind": kind}}, train__datasets=["d"], evaluate__pictures=0, **changes)
     Path("params.yaml").write_text(yaml.safe_dump(raw))
 
 

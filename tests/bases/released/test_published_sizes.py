@@ -70,7 +70,7 @@ def test_both_routes_have_the_sides_of_the_published_recipe(base, data, tmp_path
 )
 def test_the_file_tells_the_rest(base, more, kind, expected, tmp_path):
     import_for_scoring(released(base, tmp_path, **more), kind, out := tmp_path / "m.safetensors")
-    assert sizes(out) == expected
+    assert sizes(out, kind) == expected
 
 
 @pytest.mark.parametrize("kind", ["mevis", "refcoco", "folder"])
@@ -91,7 +91,7 @@ def test_an_unknown_size_is_refused_until_it_is_given(kind, tmp_path):
     require_scored_model(params)
     for scored in (kind, "refer_davis17"):
         import_for_scoring(source, scored, out)
-        assert sizes(out) == (8, 48, 96)
+        assert sizes(out, scored) == (8, 48, 96)
 
 
 @pytest.mark.integration
