@@ -77,6 +77,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     long = (
         "test_real_weights",
         "test_readme",
+        "test_your_data",
         "test_wheel",
         "test_promise",
         "test_sweep",

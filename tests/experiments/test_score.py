@@ -1,5 +1,6 @@
 """`losh score`: any models in one table, with the stage's scores and no mask made twice."""
 
+import os
 import shutil
 import subprocess
 from pathlib import Path
@@ -55,6 +56,7 @@ def project(kind="folder", **changes):
 
 
 def stage(model):
+    os.environ["LOSH_D"] = str(FOLDER.absolute())
     store_dataset(Path.cwd(), Path("data"), "d", load_params().datasets["d"])
     return score(Path(model), keeps=True, **load_params().evaluate.model_dump())
 

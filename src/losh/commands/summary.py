@@ -38,6 +38,7 @@ SHOWN = (
     "map_all_queries",
     "map_best_query",
 )
+START = "before training"
 NEXT = {
     "data/evaluate/*/pictures/": "cases (green: truth, red: prediction)",
     "data/evaluate/*/expressions.csv": "the scores of every expression",
@@ -65,7 +66,7 @@ def print_summary(brief: bool = False) -> None:
     model = params.zero_shot_model or _network_name(params)
     effects, text = text_at(None, EFFECTS), Path("params.yaml").read_text(encoding="utf-8")
     training, provenance = Workspace().training(), Provenance()
-    recorded = recorded_scores()
+    recorded, start = recorded_scores(), params.fallback_model or START
     for dataset, scores in recorded.items():
         if not scores["samples"] and SUBMISSION in scores:
             print(
@@ -84,11 +85,11 @@ def print_summary(brief: bool = False) -> None:
         if GIVEN in scores:
             name = "given masks"
         if brief:
-            _print_main_scores(scores, name)
+            _print_main_scores(scores, name, start)
         elif splits:
-            _print_splits(scores)
+            _print_splits(scores, start)
         else:
-            _print_scores(scores, name)
+            _print_scores(scores, name, start)
         for split, part in (splits or {"": scores}).items():
             if "mean_iou_interval" in part:
                 score = f"{split} mean_iou {_with_interval(part)}".strip()
@@ -154,9 +155,9 @@ def _print_effect(base: str, control: Control) -> None:
         print(f"  not like with like: {control.caveat}")
 
 
-def _print_main_scores(scores: dict[str, Any], model: str) -> None:
+def _print_main_scores(scores: dict[str, Any], model: str, start: str = START) -> None:
     """Print three scores each of the model, of its splits or sets, and of trivial predictors."""
-    rows = _with_untrained(parts_of(scores), parts_of(scores.get(UNTRAINED, {})), model)
+    rows = _with_untrained(parts_of(scores), parts_of(scores.get(UNTRAINED, {})), start, model)
     rows |= _baselines({"": scores} | splits_of(scores), oracle=False)
     keys = main_keys(rows.values())
     table = {"": keys} | {
@@ -179,9 +180,9 @@ def _baselines(parts: dict[str, dict[str, Any]], oracle: bool = True) -> dict[st
 
 
 def _with_untrained(
-    parts: dict[str, dict[str, Any]], before: dict[str, dict[str, Any]], model: str = ""
+    parts: dict[str, dict[str, Any]], before: dict[str, dict[str, Any]], start: str, model: str = ""
 ) -> dict[str, dict[str, Any]]:
-    """Label the scores of each part, "" as `model`; those of `before` follow in their own rows.
+    """Label the scores of each part, "" as `model`; those of `before` follow as `start`.
 
     Above such a row the model is not named: the difference is the training's, not its method's.
     """
@@ -190,15 +191,13 @@ def _with_untrained(
         rows[predictor_name(name) or ("after training" if before.get(name) else model)] = part
         if before.get(name):
             sample = f" ({n} clips)" if (n := before[name].get("sampled_videos")) else ""
-            rows[f"{predictor_name(name)}, before training{sample}".removeprefix(", ")] = before[
-                name
-            ]
+            rows[f"{predictor_name(name)}, {start}{sample}".removeprefix(", ")] = before[name]
     return rows
 
 
-def _print_splits(scores: dict[str, Any]) -> None:
+def _print_splits(scores: dict[str, Any], start: str) -> None:
     """Print a table of the usual scores with a row per split, and one of the others."""
-    parts = _with_untrained(splits_of(scores), splits_of(scores.get(UNTRAINED, {})))
+    parts = _with_untrained(splits_of(scores), splits_of(scores.get(UNTRAINED, {})), start)
     rows = {label: numbers(part) for label, part in parts.items()}
     keys = list(dict.fromkeys(key for row in rows.values() for key in row))
     usual = [key for key in dict.fromkeys(("j_and_f", *BRIEF)) if key in keys]
@@ -210,19 +209,19 @@ def _print_splits(scores: dict[str, Any]) -> None:
         print("\n" + tabulate(others, ["", *rows], "plain", ".3f", missingval="-"))
 
 
-def _print_scores(scores: dict[str, Any], model: str) -> None:
+def _print_scores(scores: dict[str, Any], model: str, start: str = START) -> None:
     """Print all scores but those of kinds: the usual ones as a table, the others a line each."""
     before = scores.get(UNTRAINED, {})
     keys = [key for key in ("j_and_f", *SHOWN) if key in scores]
     if keys:
         _print_row("", keys)
-        rows = _with_untrained({"": scores}, {"": before}, model) | _baselines({"": scores})
+        rows = _with_untrained({"": scores}, {"": before}, start, model) | _baselines({"": scores})
         for label, row in rows.items():
             _print_row(label, [f"{row[key]:.3f}" if key in row else "-" for key in keys])
     earlier = numbers(before)
     for name, value in numbers(scores).items():
         if name not in keys:
-            beside = f"   before training {earlier[name]:.3f}" if name in earlier else ""
+            beside = f"   {start} {earlier[name]:.3f}" if name in earlier else ""
             print(f"{name:>48} {value:.3f}{beside}")
 
 

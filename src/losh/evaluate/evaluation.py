@@ -156,9 +156,10 @@ def score_masks(
 def score_untrained(
     data: DatasetSetup, request: Request, model: Segmenter, expressions: pd.DataFrame | None = None
 ) -> Untrained:
-    """Score the model that a training started from; experiments share its masks and scores."""
+    """Score a training's start or `request.part`, without outputs; experiments share the work."""
+    title = f"by {request.part} alone" if request.part else "before training"
     with without_outputs(data) as plain:
-        return Untrained.of(score_masks(plain, request, model, expressions, "before training")[1])
+        return Untrained.of(score_masks(plain, request, model, expressions, title)[1])
 
 
 def _score_given(data: DatasetSetup, request: Request, path: Path) -> Scored:

@@ -51,6 +51,8 @@ class Request:
     """Score a user's folder by J and F even if only some frames have masks."""
     sections: dict[str, Any] | None = None
     """Parameters that name the model's code, where params.yaml is of another model."""
+    part: str = ""
+    """Names the part of the model that is scored alone, if any."""
 
     @property
     def masks(self) -> Path | None:
@@ -101,12 +103,7 @@ class Request:
         return [
             shared,
             [content_digest(file) if file.is_file() else str(file) for file in files],
-            (
-                settings,
-                [*map(_version_of, names)],
-                self.config.get("window"),
-                FALLBACK in self.config,
-            ),
+            (settings, [*map(_version_of, names)], self.config.get("window"), self.part),
             (data.protocol, data.store.index["kind"]),
             (device.type, pick_precision(params.precision, device)),
         ]

@@ -234,7 +234,7 @@ def test_summary_and_report_say_where_training_helped(study, capsys):
     with chdir(study[0]):
         print_summary()
     said = capsys.readouterr().out
-    assert "test, before training" in said
+    assert "test, losh_sam2" in said and "before training" not in said
     assert "Training did not help for disc: losh_sam2 answers" in said
     section = dataset_section(NAME, Workspace(study[0]), {})
     assert [row[-1] for row in section.subjects.rows] == ["losh_sam2", "head"]

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from losh.bases.released.sizes import is_as_released, sides_on
 from losh.core.params import Params
 from losh.core.params.start import Start, is_released
 from losh.core.params.zero_shot_models import MODELS
@@ -43,6 +44,8 @@ class Candidate:
         Raises:
             UserError: see `import_for_scoring`.
         """
+        if is_as_released(self.config):
+            sides_on(self.config, kind, params.evaluate)
         if self.config or not is_released(self.path):
             return self
         from losh.bases.released.convert import import_for_scoring  # slow, and seldom needed

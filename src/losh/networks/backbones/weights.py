@@ -177,6 +177,13 @@ def load_published(
         if LEFT_OUT.search(name) or (stage and stage[0] not in stages):
             continue
         if name == "patch_embed.proj.weight":
+            if value.ndim == 4:
+                raise UserError(
+                    f"{source} is an image Swin, and only Video-Swin and ResNets are read",
+                    "Set model.backbone.checkpoint to torchvision, which gives a Video-Swin the "
+                    "weights of Kinetics. Or take an image Swin of timm, as timm/NAME",
+                    {"model.backbone.checkpoint": "torchvision"},
+                )
             value = value.sum(2, keepdim=True)  # [C, 3, t, 4, 4] -> [C, 3, 1, 4, 4]
         renamed[name] = value
     if not any(name.startswith("motion.") for name in renamed):

@@ -1,15 +1,12 @@
 """Each subject's scores by losh_sam2 and by the head, with pictures, and what to label next."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from math import isclose
 from pathlib import Path
 from statistics import fmean
 from typing import Any
 
-from losh.core.media.j_and_f import j_and_f
 from losh.core.media.masks import decode
-from losh.core.media.videos import StoredVideo
 from losh.core.runtime.files import write_json
 from losh.evaluate.cases import write_comparison
 from losh.evaluate.evaluation import score_masks, score_untrained
@@ -17,11 +14,10 @@ from losh.evaluate.request import Request, Scored
 from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup
 from losh.evaluate.untrained import Untrained
 from losh.inference.segmenter import Segmenter
-from losh.networks.losh.header import FALLBACK
 from losh.video_tool.trained_head.model import HeadWithFallback
 from losh.video_tool.trained_head.requests import Vocabulary
 from losh.video_tool.trained_head.subjects import UNTRAINED, Subject
-from losh.video_tool.trained_head.untrained import answers_file, compared_masks
+from losh.video_tool.trained_head.untrained import answers_file
 from losh.video_tool.trained_head.words import kind_of
 from losh.video_tool.words.wording import subject_name
 
@@ -38,40 +34,44 @@ def score_with_fallback(data: DatasetSetup, request: Request) -> Scored:
     setup, result = score_masks(data, request, segmenter := request.segmenter(data))
     if not data.params.untrained:
         return setup, result
-    model, expressions = segmenter.tracker, request.expressions(data)
+    model, table = segmenter.tracker, request.expressions(data)
     assert isinstance(model, HeadWithFallback) and model.stored
     if (model.stored / UNTRAINED).is_file():  # train.fallback_clips
-        is_searched = [
-            answers_file(model.stored, video).is_file() for video in expressions["video"]
-        ]
-        expressions = expressions[is_searched]
-    alone = replace(request, model=Path(model.name), config={FALLBACK: {}})
-    before = score_untrained(data, alone, Segmenter(model.untrained()), expressions)
+        table = table[[answers_file(model.stored, video).is_file() for video in table["video"]]]
+    alone = replace(request, model=Path(model.name), config={}, part=model.name)
+    before = score_untrained(data, alone, Segmenter(model.untrained()), table)
     before.add_to(result)
+    # Where the two scores are equal, losh_sam2 may have answered for a trained subject.
+    same = (x for x in result.rows if x.key in before.rows and x.quality == before.rows[x.key][0])
+    videos, head = {x.video for x in same if Vocabulary(model.subjects).subjects_of(x.text)}, {}
+    if len(table := table[table["video"].isin(videos)]):
+        alone = replace(request, part="the head")
+        head = score_untrained(data, alone, Segmenter(model.head_alone()), table).rows
     if data.processes.is_main and model.subjects:
-        write_subjects(setup, result.rows, before, model)
+        qualities = {key: quality for key, (quality, _) in head.items()}
+        write_subjects(setup, result.rows, before, qualities, model.subjects)
     return setup, result
 
 
 def write_subjects(
-    setup: ModelSetup, rows: list[ExpressionRow], before: Untrained, model: HeadWithFallback
+    setup: ModelSetup,
+    rows: list[ExpressionRow],
+    before: Untrained,
+    head: Mapping[tuple, float],
+    known: Mapping[str, Subject],
 ) -> None:
     """Write SUBJECTS (docs/reference/artefacts.md), and each subject's median case to subjects/.
 
     Args:
         rows: of the trained model.
+        head: the J&F of the head's own masks by the rows' keys, where they may be others.
+        known: the subjects of the model file.
     """
-    known = model.subjects
     rows, named = [row for row in rows if row.j_and_f is not None], Vocabulary(known).subjects_of
     groups = _grouped(
         rows, lambda x: " and ".join(named(x.text)) or kind_of(x.text) or subject_name(x.text)
     )
     paired = {name: [row for row in own if row.key in before.rows] for name, own in groups.items()}
-    # Where the two scores are equal, losh_sam2 may have answered.
-    shared = [
-        x for own in paired.values() for x in own if isclose(x.quality, before.rows[x.key][0])
-    ]
-    head = _head_scores(setup, model, [row for row in shared if named(row.text)])
 
     def split_of(row: ExpressionRow) -> str:
         return setup.store.videos[row.video]["split"]
@@ -118,20 +118,6 @@ def write_subjects(
         if mask and setup.params.pictures:
             cases.append((name, row, quality, decode(mask)))
     write_comparison(setup, cases)
-
-
-def _head_scores(
-    setup: ModelSetup, model: HeadWithFallback, rows: list[ExpressionRow]
-) -> dict[tuple, float]:
-    """Return the J&F that the head reaches if it answers these rows itself, by their keys."""
-    head, scores = model.head_alone(), {}
-    for name, own in _grouped(rows, lambda row: row.video).items():
-        video = StoredVideo(setup.store, name)
-        rankings = head.by_head(video, [row.text for row in own])
-        for row in (row for row in own if row.text in rankings):
-            frames = compared_masks(video, rankings[row.text].chosen, row.instance)
-            scores[row.key] = fmean(fmean(j_and_f(*masks)) for _, *masks in frames)
-    return scores
 
 
 def _choice(subject: Subject | None) -> dict[str, Any] | None:
