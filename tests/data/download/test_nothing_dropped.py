@@ -55,3 +55,8 @@ def test_a_sheet_replaces_only_a_sheet(own, tmp_path, monkeypatch):
     assert not sheet.exists() and Image.open(second).size == (8, 8)
     second.unlink()
     assert write_sheets(own, checked, sheet) == write_sheets(own, checked, sheet) == [sheet, second]
+
+
+def test_an_empty_folder_is_no_second_form_of_masks(own):
+    (own / "masks/ride").mkdir()
+    assert not faults(own)

@@ -33,6 +33,13 @@ def test_pictures_without_a_counter_are_not_taken_for_a_video(tmp_path, names):
     assert len(imported("coco", tmp_path, stills=False).areas) == 1
 
 
+@pytest.mark.parametrize("form", ["t{}_ch1.png", "well_A1_T{:03d}_z0.png", "frame{}_cam2.png"])
+def test_a_count_of_time_may_stand_within_a_name(tmp_path, form):
+    put(tmp_path / "a.json", coco([form.format(t) for t in (10, 2, 1)]))
+    (frames,) = imported("coco", tmp_path).areas.values()
+    assert {f"{name}.png" for name in frames} == {form.format(t) for t in (1, 2, 10)}
+
+
 @pytest.mark.parametrize(("tool", "model"), [("yolo", "sam3"), ("label-images", "losh predict")])
 def test_a_models_labels_stay_marked(tmp_path, tool, model):
     put(tmp_path / "data.yaml", "names: [dog]\nmade_by: sam3")

@@ -203,3 +203,15 @@ def test_rows_that_wait_for_their_masks_stay(command):
     Path("d/expressions.csv").write_text(table := "video,expression\nwalk,ring\nwalk,box\n")
     assert '"box"' in command("clips/walk.mp4 ring --dataset d", 1).err
     assert Path("d/expressions.csv").read_text() == table
+
+
+@pytest.mark.parametrize(
+    ("option", "name"),
+    [("--masks", ".DS_Store"), ("--cutout", "Thumbs.db"), ("--yolo", "labels/train.cache")],
+)
+def test_a_folder_that_was_only_looked_at_is_not_edited(command, option, name):
+    command(f"clips/walk.mp4 ring {option} out")
+    Path("out", name).write_text("cached")
+    command(f"clips/walk.mp4 shy {option} out")
+    Path("out/notes.txt").write_text("mine")
+    assert "out" in command(f"clips/walk.mp4 ring {option} out", 1).err

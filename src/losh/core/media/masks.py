@@ -89,7 +89,9 @@ def _size_of_code(code: Any) -> list[int]:
     if fault := size_fault(*size):
         raise ValueError(fault)
     counts = code["counts"]
-    if isinstance(counts, list) and not all(type(n) is int and n >= 0 for n in counts):
+    if isinstance(counts, list) and not all(
+        type(n) in (int, float) and n >= 0 and n % 1 == 0 for n in counts
+    ):
         raise ValueError("has run lengths that are not whole numbers")
     return size
 
@@ -100,6 +102,8 @@ def _checked_runs(code: Any) -> list[int]:
     runs = code["counts"]
     if isinstance(runs, str):
         runs = runs_of(runs).tolist() if re.fullmatch(r"([P-o]{0,6}[0-O])+", runs) else []
+    else:
+        runs = [*map(int, runs)]  # some tools write 12.0
     if sum(runs) != height * width or min(runs) < 0:
         raise ValueError(f"has run lengths that do not fill {height} x {width}")
     return runs

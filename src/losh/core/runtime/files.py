@@ -137,16 +137,17 @@ def sha256_of(path: Path) -> str:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
-def content_digest(path: Path) -> str:
+def content_digest(path: Path, ignored: Sequence[str] = ()) -> str:
     """Digest a file, or the names and contents of a folder's files: hex.
 
-    Hidden files and __pycache__ do not count.
+    Hidden files, __pycache__ and files that match a pattern of `ignored` do not count.
     """
     if path.is_file():
         return sha256_of(path)
     digest = hashlib.sha256()
     for name, file in folder_files(path):
-        digest.update(f"{name}\0{sha256_of(file)}\0".encode())
+        if not any(map(file.match, ignored)):
+            digest.update(f"{name}\0{sha256_of(file)}\0".encode())
     return digest.hexdigest()
 
 

@@ -6,6 +6,14 @@ from losh.core.runtime.files import content_digest
 from losh.errors import UserError
 
 OVERWRITE = "Name another file, or add --overwrite"
+LEFTOVERS = (".DS_Store", "._*", "Thumbs.db", "desktop.ini", "labels/*.cache")
+"""What file managers and Ultralytics put into a folder that they only read."""
+
+
+def files_in(folder: Path) -> list[Path]:
+    """Return the files below an output folder in order, without LEFTOVERS."""
+    files = (file for file in folder.rglob("*") if not file.is_dir())
+    return sorted(file for file in files if not any(map(file.match, LEFTOVERS)))
 
 
 def seal_of(path: Path) -> Path:
@@ -15,13 +23,14 @@ def seal_of(path: Path) -> Path:
 
 def seal_beside(path: Path) -> None:
     """Write the hidden file with the digest of a complete folder or file."""
-    seal_of(path).write_text(content_digest(path))
+    seal_of(path).write_text(content_digest(path, LEFTOVERS))
 
 
 def matches_seal(path: Path) -> bool:
     """Return whether an output has a seal, and is as it was then."""
     seal = seal_of(path)
-    return seal.is_file() and seal.read_bytes().split(b"\n")[0] == content_digest(path).encode()
+    sealed = seal.is_file() and seal.read_bytes().split(b"\n")[0]
+    return bool(sealed) and sealed == content_digest(path, LEFTOVERS).encode()
 
 
 def require_replaceable(path: Path) -> None:

@@ -156,7 +156,7 @@ def _inspect_masks(root: Path, name: str, inspected: Inspected) -> list[Fault]:
     folder, runs = f"{MASKS}/{name}", f"{MASKS}/{name}.json"
     has_runs = (root / runs).is_file()
     files = [path.name for path in label_files(root, name)[:1]] + [f"{name}.json"] * has_runs
-    if files and (root / folder).is_dir() and (has_runs or visible(root / folder)):
+    if files and visible(root / folder):
         return [Fault(folder, 0, f"and {files[-1]} both exist; keep one")]
     if len(files) > 1:
         return [Fault(runs, 0, f"and {files[0]} both exist; keep one")]

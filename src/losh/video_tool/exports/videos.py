@@ -19,6 +19,8 @@ ROBOFLOW = re.compile(r"(_(jpe?g|png|bmp|webp))?\.rf\.[0-9a-z]+$", re.IGNORECASE
 """What Roboflow puts after a file's name."""
 COUNTER = re.compile(r"((?<!\d)(\d\d[-_:.]){2}\d\d([-_.]\d+)?|\d+(\.\d+)?)\D*$")
 """The end of a frame's name: a time of day, or a number."""
+MOMENT = re.compile(r"(?<![a-z])(t|time|frame)[-_]?\d+", re.IGNORECASE)
+"""A counter that may stand anywhere in a name, as in t003_ch1."""
 FILLER = re.compile(r"([_.](mp4|mov|avi|mkv|webm))?([-_. ]+frame)?[-_. (#]*$", re.IGNORECASE)
 """Between a video's name and the counter."""
 UPLOAD_FOLDER = re.compile(r"(^|/)upload(/\d+)?$")
@@ -229,6 +231,8 @@ def _refuse_uncounted(videos: list[Video], stems: dict[str, str]) -> None:
         if len(frames) < 2 or frames[0].video_id or all(one.number is not None for one in frames):
             continue
         names = [stems[frame.file] for frame in frames]
+        if len({MOMENT.sub("", name) for name in names}) == 1:
+            continue
         # A title without letters, such as a date, counts too.
         titles = {title for title in map(_title, names) if any(map(str.isalpha, title))}
         if len(titles) > 1 or 2 * sum(bool(COUNTER.search(name)) for name in names) <= len(names):

@@ -66,7 +66,7 @@ def check_entry(
     earlier = _rows_of(_read_table(folder), video)[1]
     masks = masks_of(folder, video)
     for drawn in (folder / MASKS / name, *label_files(folder, name)):
-        if drawn.exists():
+        if drawn.is_file() or visible(drawn):
             raise UserError(f"{drawn} holds masks of this video", "Move them away")
     said, asked = _meant(earlier), {*map(tidy, sentences)}
     if masks.exists() and (asked & said.keys() or not said):  # else the masks are only added to

@@ -14,17 +14,15 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from losh.core.media.images import open_image
-from losh.core.runtime.seals import seal_of
+from losh.core.runtime.seals import files_in, seal_of
 from losh.errors import UserError, reason
 from losh.video_tool.predict.ownership import is_marked, is_merged, marked_png, why_kept
 from losh.video_tool.predict.video import CUTOUTS, MATTES
 
 MASK = re.compile(r"(\d+/)?[^/]+\.png")
 """A mask's path in its folder: a frame, of several sentences below the sentence's number."""
-YOLO = re.compile(
-    r"\.losh-predict|data\.yaml|images/\w+/[^/]+\.jpg|(labels|tracks)/.+\.(txt|cache)"
-)
-"""The paths in a folder of --yolo; Ultralytics adds the cache."""
+YOLO = re.compile(r"\.losh-predict|data\.yaml|images/\w+/[^/]+\.jpg|(labels|tracks)/.+\.txt")
+"""The paths in a folder of --yolo."""
 YOLO_NAMES = ("data.yaml", "images", "labels", "tracks")
 STILLS = (".png", ".jpg", ".jpeg")
 ELSEWHERE = "Name another place"
@@ -215,13 +213,13 @@ def _wrong_ending(option: str, path: Path) -> UserError:
 def _refuse_other_files(folder: Path, option: str) -> None:
     """Refuse to replace a folder that holds anything but what the option writes."""
     is_yolo = option == "--yolo"
-    for file in sorted(folder.rglob("*")):
+    for file in files_in(folder):
         name = file.relative_to(folder).as_posix()
         if is_yolo:
             fits = bool(YOLO.fullmatch(name)) and seal_of(folder).is_file()
         else:
             fits = bool(MASK.fullmatch(name)) and (is_marked(file) or _is_mask(file))
-        if not (fits or file.is_dir()):
+        if not fits:
             what = "predicted labels" if is_yolo else "masks"
             raise UserError(
                 f"{option} {folder} holds more than {what} ({name})", "Name a new directory"

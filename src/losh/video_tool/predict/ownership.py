@@ -22,7 +22,7 @@ from PIL import Image
 from losh.core.media.containers import open_container
 from losh.core.runtime.files import content_digest
 from losh.core.runtime.limits import MAX_TEXT_BYTES
-from losh.core.runtime.seals import matches_seal, seal_of
+from losh.core.runtime.seals import files_in, matches_seal, seal_of
 from losh.core.runtime.user_files import parse_json, read_limited
 from losh.errors import UserError
 
@@ -114,7 +114,7 @@ def is_merged(path: Path) -> bool:
 def is_marked(path: Path) -> bool:
     """Return whether `losh predict` wrote a file, or every file in a folder; it may be edited."""
     if path.is_dir():
-        return all(is_marked(file) for file in path.rglob("*") if not file.is_dir())
+        return all(map(is_marked, files_in(path)))
     if not path.is_file():  # reading a pipe would wait for ever
         return False
     if container := CONTAINERS.get(path.suffix.lower()):
@@ -140,7 +140,7 @@ def why_kept(path: Path) -> str:
     if path.exists() and seal_of(path).is_file():
         is_same = matches_seal(path)
     elif path.is_dir():
-        whys = ((file, why_kept(file)) for file in sorted(path.rglob("*")) if not file.is_dir())
+        whys = ((file, why_kept(file)) for file in files_in(path))
         return next((f"holds {file.name}, which {why}" for file, why in whys if why), "")
     elif not is_marked(path):
         return "is not marked as an output of `losh predict`"

@@ -13,6 +13,7 @@ from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import content_digest, write_json
 from losh.core.runtime.hub import model_identity
 from losh.core.runtime.machine import pick_device
+from losh.core.runtime.seals import LEFTOVERS
 from losh.data.download.folder_media import visible
 from losh.errors import UserError
 from losh.video_tool.predict.dataset import masks_of, name_of
@@ -47,7 +48,7 @@ class Output:
         """Digest what it holds now; empty if it is missing."""
         if self.entry:
             return read_merged(self.path).digest(self.entry)
-        return content_digest(self.path) if self.path.exists() else ""
+        return content_digest(self.path, LEFTOVERS) if self.path.exists() else ""
 
     def is_edited(self) -> bool:
         """Whether what it holds differs from what was written."""
