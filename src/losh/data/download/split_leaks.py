@@ -31,8 +31,7 @@ _FOLLOWED = 48
 _OFF_IF_WHOLE, _OFF_IF_PART = 1 / 4, 1 / 6
 """The share of a change by which that of a sure copy is off, if all or some frames are found.
 
-Separate pieces from seven fixed cameras were off by 0.53 or more, and JHMDB's clips of one athlete
-who repeats a swing by 0.19 or more.
+JHMDB's clips of one athlete who repeats a swing were off by 0.18 or more.
 """
 Pair = tuple[str, str]
 
@@ -46,11 +45,11 @@ def thumbnail(frame: np.ndarray) -> np.ndarray:
 
 def _levelled(frames: np.ndarray) -> np.ndarray:
     """Remove each thumbnail's gain and offset; uint8 [T, cells]."""
-    colours = frames.reshape(len(frames), -1, 3) - np.float32([0, 64, 64])
+    colours = frames.reshape(len(frames), -1, 3) - np.array([0, 64, 64], np.float32)
     light = colours[..., :1]
     light -= light.mean(axis=1, keepdims=True)
     colours *= CONTRAST / np.maximum(light.std(axis=1, keepdims=True), LOW_CONTRAST)
-    levelled = colours + np.float32([128, 64, 64])
+    levelled = colours + np.array([128, 64, 64], np.float32)
     return levelled.round().clip(0, 255).astype(np.uint8).reshape(frames.shape)
 
 
