@@ -104,12 +104,13 @@ def test_outlines_leave_a_small_or_thin_object_visible(size):
 
 def test_no_column_of_the_top_table_is_hidden_on_a_phone(tmp_path, browser):
     scores = SCORES["folder"] | {"untrained": {"j_and_f": 0.25, "mean_iou": 0.125}}
-    text = page_of(tmp_path, make_root(tmp_path, {"folder": scores}))
+    text = page_of(tmp_path, make_root(tmp_path, SCORES | {"folder": scores}))
     with browser.new_page(viewport={"width": 360, "height": 700}) as page:
         page.set_content(text)
         ends = page.locator(".main td").evaluate_all(
             "cells => cells.map(cell => cell.getBoundingClientRect().right)"
         )
+        assert page.locator(".scroll").evaluate_all("all => all.every(x => x.scrollWidth <= 328)")
         assert max(ends) <= 360 and page.evaluate("document.documentElement.scrollWidth") == 360
 
 

@@ -35,6 +35,7 @@ LONG_SIDE = 320, 640
 """The least and the most of a picture in a strip, in pixels."""
 MASKS = {"long": "long stream", "short": "short stream", "joint": "joint mask"}
 """Mask -> its label on the page."""
+_SENTENCE = attrgetter("video", "split", "expression_set", "expression_id")
 
 
 def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
@@ -68,7 +69,9 @@ def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
             if row.over_time
             else draw_strip(setup, row, shown)
         )
-        frames = [one for one in ranked if one.frame is not None and _same_sentence(one, row)]
+        frames = [
+            one for one in ranked if one.frame is not None and _SENTENCE(one) == _SENTENCE(row)
+        ]
         further = *_worse_frame(setup.store, row, frames), *_partner(setup.store, row, ranked)
         for tile, picture in (*strip, *further):
             moment = f"-{tile['frame']}" if "frame" in tile else ""
@@ -93,11 +96,6 @@ def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
         )
     if ranked:
         write_json(folder / "cases.json", cases)
-
-
-def _same_sentence(one: ExpressionRow, other: ExpressionRow) -> bool:
-    fields = attrgetter("video", "split", "expression_set", "expression_id")
-    return fields(one) == fields(other)
 
 
 def _over_time(row: ExpressionRow, frames: list[ExpressionRow]) -> dict[str, Any]:
@@ -157,8 +155,8 @@ def choose(rows: list[ExpressionRow], count: int) -> list[tuple[str, ExpressionR
     """Pick a third best, a third median and a third worst rows, each with its group's name.
 
     The best and the median come from their third of the rows. The worst lie below these, and are
-    of the videos with the lowest means, which lead the report's table. Within a group each row is
-    of another video if possible: the frames of one clip fail alike.
+    of the videos with the lowest means. Within a group each row is of another video if possible:
+    the frames of one clip fail alike.
 
     Args:
         rows: worst first.
@@ -172,11 +170,13 @@ def choose(rows: list[ExpressionRow], count: int) -> list[tuple[str, ExpressionR
         "median": _of_many_videos(median, count // 3),
     }
     below = rows[: min(map(rows.index, groups["median"]), default=low)]
-    qualities = defaultdict(list)
+    # The table ranks videos by their means, and names each one's worst sentence.
+    video, qualities = attrgetter("video", "split"), defaultdict(list)
     for row in rows:
-        qualities[row.video, row.split].append(row.quality)
-    means = {video: fmean(own) for video, own in qualities.items()}
-    below.sort(key=lambda row: (means[row.video, row.split], row.video))
+        qualities[video(row)].append(row.quality)
+        qualities[_SENTENCE(row)].append(row.quality)
+    means = {key: fmean(own) for key, own in qualities.items()}
+    below.sort(key=lambda row: (means[video(row)], row.video, means[_SENTENCE(row)]))
     groups["worst"] = _of_many_videos(below, (count + 2) // 3)
     return [(name, row) for name, group in groups.items() for row in group]
 
