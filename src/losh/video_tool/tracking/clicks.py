@@ -33,6 +33,7 @@ def apply_clicks(
         if pixels[_place(click)] == click.exclude:
             satisfied = [one for one in points[:i] if pixels[_place(one)] != one.exclude]
             change = _change(sam, frame, pixels, click, satisfied)
+            change = change | _rim(pixels, change, satisfied) if click.exclude else change
             is_all = (
                 click.exclude
                 and not satisfied
@@ -67,6 +68,15 @@ def _change(
     dot = np.zeros(frame.size, np.uint8)
     cv2.circle(dot, _place(click)[::-1], max(frame.size) // 100, 1, cv2.FILLED)
     return dot.view(bool) & (pixels == click.exclude)
+
+
+def _rim(pixels: np.ndarray, part: np.ndarray, kept: Sequence[Prompt]) -> np.ndarray:
+    """Return the slivers that a removed part leaves of a mask; SAM 2 would fill them again."""
+    side = 2 * (max(pixels.shape) // 200) + 1
+    disc = cv2.getStructuringElement(cv2.MORPH_ELLIPSE, (side, side))
+    thin = cv2.morphologyEx((pixels & ~part).astype(np.uint8), cv2.MORPH_TOPHAT, disc)
+    rim = (thin & cv2.dilate(part.astype(np.uint8), disc, iterations=3)).astype(bool)
+    return rim & (not any(rim[_place(one)] for one in kept))
 
 
 def _is_too_much(part: np.ndarray, pixels: np.ndarray, click: Prompt) -> bool:
