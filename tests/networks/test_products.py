@@ -74,6 +74,26 @@ def test_frozen_weights_checkpoints_and_second_derivatives():
     assert_close(gradients(fast, x), gradients(plain, x))
 
 
+@pytest.mark.parametrize("layout", [torch.contiguous_format, torch.channels_last])
+def test_a_pointwise_convolution_of_one_image_reaches_onednn(layout):
+    plain = nn.ModuleList([nn.Conv2d(128, 96, 1), nn.Linear(512, 512)])
+    fast = with_fast_products(copy.deepcopy(plain))
+    x = torch.randn(1, 128, 21, 30).contiguous(memory_format=layout)
+    with torch.profiler.profile(activities=[torch.profiler.ProfilerActivity.CPU]) as profile:
+        found = gradients(fast[0], x)
+    assert "aten::mkldnn_convolution" in {event.name for event in profile.events()}
+    assert_close(found, gradients(plain[0], x))
+    assert found[0].is_contiguous(memory_format=layout)
+
+
+def test_long_attention_is_that_of_pytorch(shapes):
+    q, k, v = torch.randn(3, 2, 1100, 3, 16).transpose(2, 3)
+    expected = torch.nn.functional.scaled_dot_product_attention(q[:, :, :700], k, v)
+    with torch.no_grad():
+        assert_close(products.attention(q[:, :, :700], k, v), expected)
+    assert (512, 16, 1100) in shapes
+
+
 def test_many_sizes_give_onednn_few_shapes(shapes):
     layer = with_fast_products(nn.Linear(512, 512)).requires_grad_(False)
     for rows in range(BLOCK // 2, 3 * BLOCK, 251):
@@ -83,7 +103,7 @@ def test_many_sizes_give_onednn_few_shapes(shapes):
 
 def test_small_products_other_types_and_other_processors_keep_their_kernel(shapes, monkeypatch):
     (plain, fast), x = networks(), torch.randn(64, 256)
-    for small in (x[0], x[:0], x[:15]):
+    for small in (x[0], x[:0], x[:3]):
         assert torch.equal(fast(small), plain(small))
     with torch.autocast("cpu", torch.bfloat16):
         assert torch.equal(fast(x), plain(x))

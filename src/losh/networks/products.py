@@ -5,6 +5,7 @@ choice depends on the processor and on shapes, never on a timing, so a run repea
 """
 
 from functools import cache, reduce
+from itertools import product
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -14,18 +15,20 @@ from torch import Tensor, nn
 
 WIDE = 2**18
 """Weights of one layer from which a network is worth it; the default's largest has 2**16."""
-LEAST_ROWS, LEAST_WORK = 16, 2**22
+LEAST_ROWS, LEAST_WORK = 4, 2**22
 """Rows and multiply-adds below which MKL is as fast."""
 BLOCK = 4096
 """Most rows that oneDNN gets at once, unless a layer has `few_shapes`."""
+LEAST_KEYS, QUERIES = 1024, 512
+"""Keys from which attention is worth it, and queries whose scores fit a processor's cache."""
 
 Network = TypeVar("Network", bound=nn.Module)
 
 
 def with_fast_products(network: Network, few_shapes: bool = False) -> Network:
-    """Turn the plain linear layers of a wide network into `Linear`, in place, and return it.
+    """Give a wide network `Linear` and `PointwiseConv` for its plain layers; return it.
 
-    Their parameters, names and hooks stay.
+    The layers stay the same objects, with their parameters, names and hooks.
 
     Args:
         few_shapes: its inputs have a handful of sizes, so their rows need no padding.
@@ -34,6 +37,9 @@ def with_fast_products(network: Network, few_shapes: bool = False) -> Network:
     if any(one.in_features * one.out_features >= WIDE for one in layers):
         for layer in layers:
             layer.__class__, layer.few_shapes = Linear, few_shapes
+        for one in network.modules():
+            if type(one) is nn.Conv2d and (one.kernel_size, one.groups) == ((1, 1), 1):
+                one.__class__ = PointwiseConv
     return network
 
 
@@ -45,10 +51,38 @@ class Linear(nn.Linear):
     def forward(self, input: Tensor) -> Tensor:
         """[..., in_features] -> [..., out_features]."""
         weight = self.weight
-        if not _suits_onednn(input, weight):
+        if not _suits_onednn(input, weight, -1):
             return F.linear(input, weight, self.bias)
         rows = _Product.apply(input.flatten(0, -2), weight, self.bias, self.few_shapes)
         return rows.unflatten(0, input.shape[:-1])
+
+
+class PointwiseConv(nn.Conv2d):
+    """A 1 x 1 convolution. On one thread, PyTorch would give it to MKL as a matrix product."""
+
+    def forward(self, input: Tensor) -> Tensor:
+        """[B, in_channels, H, W] -> [B, out_channels, H', W']."""
+        weight = self.weight
+        if self.padding != (0, 0) or not _suits_onednn(input, weight, -3):
+            return self._conv_forward(input, weight, self.bias)
+        # Dilation means nothing to a kernel of one cell, but only oneDNN is asked for it.
+        return F.conv2d(input, weight, self.bias, self.stride, dilation=2)
+
+
+def attention(q: Tensor, k: Tensor, v: Tensor) -> Tensor:
+    """`scaled_dot_product_attention` of [B, heads, N, d] each, for inputs of a handful of sizes.
+
+    PyTorch's fused kernel multiplies by MKL, but is as fast below `LEAST_KEYS`.
+    """
+    if torch.is_grad_enabled() or k.shape[2] < LEAST_KEYS or not _suits_onednn(q, k[0, 0], -1):
+        return F.scaled_dot_product_attention(q, k, v)
+    q, out = q * q.shape[-1] ** -0.5, torch.empty_like(q)
+    for head in product(*map(range, q.shape[:2])):
+        keys, values = k[head].T.contiguous().T, v[head].contiguous().T
+        for rows, queries in zip(out[head].split(QUERIES), q[head].split(QUERIES), strict=True):
+            scores = _onednn(queries, keys)
+            rows.copy_(_onednn(torch.softmax(scores, -1, out=scores), values))
+    return out
 
 
 @cache
@@ -60,8 +94,8 @@ def is_mkl_slow() -> bool:
     return has_both and is_wide and info.exists() and "AuthenticAMD" in info.read_text()
 
 
-def _suits_onednn(x: Tensor, weight: Tensor) -> bool:
-    """Whether a product is large, in float32, and run eagerly on such a CPU.
+def _suits_onednn(x: Tensor, weight: Tensor, axis: int) -> bool:
+    """Whether a product along an axis of `x` is large, in float32, and run eagerly on such a CPU.
 
     Compilers, tracers, FLOP counters and `torch.func` must see the operator that they know.
     """
@@ -75,7 +109,7 @@ def _suits_onednn(x: Tensor, weight: Tensor) -> bool:
         and x.dtype == weight.dtype == torch.float32
         and x.layout == weight.layout == torch.strided
         and x.numel() >= max(LEAST_ROWS * weight.shape[1], LEAST_WORK / len(weight))
-        and x.shape[-1] == weight.shape[1]
+        and x.shape[axis] == weight.shape[1]
         and torch.backends.mkldnn.enabled
         and not torch.is_autocast_enabled("cpu")
         and not torch._C._len_torch_dispatch_stack()
@@ -111,13 +145,13 @@ def _onednn(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
 
 
 def _blocks(x: Tensor) -> list[Tensor]:
-    """Split rows into blocks, and pad the last with zeros, by at most an eighth of all rows.
+    """Split rows into blocks, and pad the last with zeros, by under an eighth of the rows or 16.
 
     oneDNN keeps 0.6 MB of code for each shape, up to 1024 of them. So it gets only few shapes.
     """
     *blocks, last = x.split(BLOCK)
     step = 2 ** (min(len(x), BLOCK).bit_length() - 1) // 8
-    missing = -len(last) % max(step, LEAST_ROWS)
+    missing = -len(last) % max(step, 16)
     return [*blocks, torch.cat([last, last.new_zeros(missing, x.shape[1])]) if missing else last]
 
 

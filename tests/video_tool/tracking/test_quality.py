@@ -1,6 +1,7 @@
 """Quality, precision and scores of following, and how it keeps a GPU busy."""
 
 from itertools import chain
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
@@ -15,6 +16,7 @@ from losh.video_tool.candidates.proposals import Proposer
 from losh.video_tool.predict.clips import ArrayClip
 from losh.video_tool.pretrained.prompts import DetectionPrompt, Outline, Prompt
 from losh.video_tool.pretrained.sam2 import BATCH, Track, load_sam2
+from losh.video_tool.tracking import shot_tracker
 from losh.video_tool.tracking.motion_model import MotionModel
 from losh.video_tool.tracking.shot_tracker import ShotTracker
 from losh.video_tool.zero_shot.find import make_model
@@ -175,3 +177,13 @@ def test_a_gpu_checks_its_masks_by_the_batch_and_goes_back_if_one_fails(
     assert [t for t, mask in enumerate(found) if not mask] == [doubted] * bool(doubted)
     assert min(map(mask_iou, found, expected)) > 0.98
     assert ours(gpu) == 2 * (3 + BATCH * bool(doubted)), gpu.waits
+
+
+def test_objects_share_a_decoded_frame_and_no_prompt_is_outlined_twice(params, monkeypatch):
+    prompts = [Prompt(3, box=box) for box in BOXES]
+    expected = [ShotTracker(CLIP, params, CPU).outline(prompt) for prompt in prompts]
+    for name in ("images_of", "outline"):
+        monkeypatch.setattr(shot_tracker, name, Mock(wraps=getattr(shot_tracker, name)))
+    tracker = ShotTracker(CLIP, params, CPU)
+    assert [tracker.outline(prompt) for prompt in 2 * prompts] == 2 * expected
+    assert (shot_tracker.images_of.call_count, shot_tracker.outline.call_count) == (1, len(BOXES))

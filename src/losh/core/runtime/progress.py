@@ -17,6 +17,7 @@ SMALLEST_DOWNLOAD = 5_000_000
 Listener = Callable[[float, str], object]
 """Takes the part of a bar that is done, and its title with the time left."""
 _LISTENER: ContextVar[Listener | None] = ContextVar("listener", default=None)
+_ANNOUNCED: ContextVar[set[str] | None] = ContextVar("announced", default=None)
 
 
 @contextmanager
@@ -27,6 +28,16 @@ def listening(listener: Listener) -> Iterator[None]:
         yield
     finally:
         _LISTENER.reset(token)
+
+
+@contextmanager
+def announcing() -> Iterator[None]:
+    """Print what `say_waiting` is told in this thread, each text once."""
+    token = _ANNOUNCED.set(set())
+    try:
+        yield
+    finally:
+        _ANNOUNCED.reset(token)
 
 
 class Progress(tqdm):
@@ -114,7 +125,11 @@ def download_bar(name: str) -> Iterator[Any]:
 
 
 def say_waiting(what: str) -> None:
-    """Tell the listener, if there is one, of work that has no bar."""
+    """Tell the listener, if there is one, of work that has no bar; see also `announcing`."""
+    if (said := _ANNOUNCED.get()) is not None and what not in said:
+        said.add(what)
+        with tqdm.external_write_mode():
+            print(f"{what} ...", flush=True)
     if (listener := _LISTENER.get()) is not None:
         listener(0.0, what)
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from losh.core.media.pictures import PICTURES
 from losh.core.runtime.machine import keep_freed_memory
+from losh.core.runtime.progress import announcing, say_waiting
 from losh.data.download.folder_media import visible
 from losh.errors import UserError
 from losh.video_tool.predict.batch import NAME, for_video, is_still, predict_folder, videos_in
@@ -18,6 +19,7 @@ from losh.video_tool.predict.receipts import amend_receipts
 from losh.video_tool.predict.settings import Settings, check_sentences
 
 
+@announcing()
 def run_predict(
     request: Request,
     table: Path | None,
@@ -48,6 +50,7 @@ def run_predict(
     stills = stills and not is_still(request.path)  # which stands alone anyway
     keep_freed_memory()
     session = Session(model, settings, partial(print, flush=True), request.is_corrected)
+    say_waiting("reading the input and loading the model")
     if table is None and not stills and not videos_in(request.path):
         if (count := sum(path.suffix.lower() in PICTURES for path in visible(request.path))) > 1:
             print(

@@ -14,6 +14,7 @@ from torchvision.ops import batched_nms
 from losh.core.media.masks import Box
 from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
+from losh.networks.products import with_fast_products
 
 DETECTION_SIDES = 320, 480
 """Limits of a frame's shorter side, for detectors that take any size."""
@@ -69,6 +70,7 @@ class PhraseDetector:
             raise UserError(f"{name} is no OWL-ViT or OWLv2", "Correct zero_shot.phrase_detector")
         self.processor = weights.load(transformers.AutoProcessor)
         self.model = weights.network(transformers.AutoModelForZeroShotObjectDetection, device)
+        with_fast_products(self.model, few_shapes=True)
 
     @torch.inference_mode()
     def detect(

@@ -19,6 +19,8 @@ from losh.core.media.videos import Size
 from losh.core.params import ZeroShotParams
 from losh.networks.pretrained.computing import autocast, is_best, precision_of
 from losh.networks.pretrained.weights import find_weights, set_existing
+from losh.networks.products import with_fast_products
+from losh.video_tool.pretrained.hiera import trim_encoder
 from losh.video_tool.pretrained.prompts import Outline, Prompt
 from losh.video_tool.pretrained.token_pruning import pruned_attention
 
@@ -120,6 +122,9 @@ class Sam2:
         self.device, self.dtype = device, dtype
         self.batch = self._fitting = batch_for(device, self.side, dtype)
         self.model = weights.network(transformers.Sam2VideoModel, device, config=config)
+        trim_encoder(self.model.vision_encoder, self.side)
+        for part in (self.model.vision_encoder, self.model.mask_decoder):
+            with_fast_products(part, few_shapes=True)
         for layer in self.model.modules():
             if isinstance(layer, torch.nn.Linear | torch.nn.Conv2d):
                 layer.to(dtype)  # or autocast would convert it at every call

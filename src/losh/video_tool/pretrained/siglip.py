@@ -13,6 +13,7 @@ from torch import Tensor
 
 from losh.core.media.masks import Rle, box_of, decode
 from losh.networks.pretrained.weights import find_weights
+from losh.networks.products import with_fast_products
 
 
 class Matcher:
@@ -22,6 +23,7 @@ class Matcher:
         weights = find_weights(name)
         self.processor = weights.load(transformers.AutoProcessor)
         self.model = weights.network(transformers.SiglipModel, device)
+        with_fast_products(self.model, few_shapes=True)
         self.text = lru_cache(maxsize=1024)(lambda text: self._texts([text])[0])
         self.caption = lru_cache(maxsize=1024)(lambda text: self.captions([text])[0])
 

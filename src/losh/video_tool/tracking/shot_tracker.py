@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
+from functools import cached_property, lru_cache, partial
 from itertools import chain, islice
 from typing import Any
 
@@ -12,6 +12,7 @@ import torch
 from losh.core.media.masks import Rle
 from losh.core.media.videos import Picture, Size, Video, frames_from
 from losh.core.params import ZeroShotParams
+from losh.core.runtime.progress import Progress
 from losh.networks.pretrained.computing import is_best
 from losh.video_tool.pretrained.prompts import Outline, Prompt
 from losh.video_tool.pretrained.sam2 import Sam2, Track, load_sam2
@@ -24,6 +25,9 @@ from losh.video_tool.tracking.shot_boundaries import find_shots
 from losh.video_tool.tracking.thresholds import CROSS_SHOT_SIMILARITY
 from losh.video_tool.tracking.track import Scores, images_of, retrack_object, track
 from losh.video_tool.tracking.track_repair import Retrack, repair_track
+
+KEPT_FRAMES = 50 << 20
+"""Bytes of the frames that are kept for further objects that start in them."""
 
 
 @dataclass(frozen=True)
@@ -71,6 +75,10 @@ class ShotTracker:
         is_published = is_best(params, device)
         self.step = 1 if is_published else params.sam2_step
         self.side = None if is_published else params.sam2_track_side
+        # To reach a frame, a video is decoded from the key frame before it.
+        fit = max(1, KEPT_FRAMES // (3 * video.size[0] * video.size[1]))
+        self._image = lru_cache(fit)(partial(_image, video))
+        self._outlines: dict[tuple[int, str], tuple[Rle | None, float]] = {}
 
     @cached_property
     def shots(self) -> list[Shot]:
@@ -135,8 +143,12 @@ class ShotTracker:
         first = prompts[0]
         if first.point:
             return prompts
-        sam = load_sam2(self.params, self.device)
-        mask, quality = outline(sam, _image(shot, first.frame), first)
+        t = shot.numbers[first.frame]
+        if (key := (t, repr(first))) not in self._outlines:
+            self._outlines[key] = outline(
+                load_sam2(self.params, self.device), self._image(t), first
+            )
+        mask, quality = self._outlines[key]
         if not mask:
             return prompts
         shot.scores[first.frame, mask["counts"]] = quality
@@ -149,7 +161,8 @@ class ShotTracker:
         masks: list[list[Rle | None]],
         repairs: bool,
     ) -> None:
-        objects = [self._outlined(shot, prompts) for prompts in given.values()]
+        shown = given and Progress(given.values(), "outline closely", unit="object", leave=False)
+        objects = [self._outlined(shot, prompts) for prompts in shown]
         sam = self.sam
         if any(map(has_neighbours, chain(*objects))):  # a border between two needs the detail
             sam = load_sam2(self.params, self.device)
@@ -186,7 +199,7 @@ class ShotTracker:
             t, last = next(((t, mask) for t in beside if (mask := masks[i][t])), (0, None))
             if last is None:
                 continue
-            before, after = _image(self.video, t), _image(self.video, edge)
+            before, after = self._image(t), self._image(edge)
             probe = Track(sam, sam.encode(before), Outline(0, mask=last), 2)
             probe.advance(encoded := encoded or sam.encode(after))
             if (

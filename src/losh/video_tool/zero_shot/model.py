@@ -14,6 +14,7 @@ from losh.core.params import ZeroShotParams
 from losh.core.params.zero_shot import ChoiceRule
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.hub import model_size
+from losh.core.runtime.progress import say_waiting
 from losh.networks.pretrained.computing import autocast, precision_of
 from losh.networks.pretrained.weights import find_weights, is_at_hand
 from losh.video_tool.candidates.candidate import (
@@ -71,7 +72,9 @@ class CandidateModel(ABC):
         """Propose each sentence's candidates, and let the chooser rank them."""
         chooser = self.chooser or self.own_chooser
         with autocast(self.device, precision_of(self.params, self.device)):
+            say_waiting("finding candidates")
             proposed, frames = self.proposals(video, sentences)
+            say_waiting("choosing among the candidates")
             return [chooser.choose(*pair, frames) for pair in zip(sentences, proposed, strict=True)]
 
     def key_frames(self, video: Video) -> KeyFrames:
@@ -94,6 +97,7 @@ class CandidateModel(ABC):
 
     def followed(self, video: Video, targets: Sequence[Target]) -> list[list[Candidate]]:
         """Return the objects of each target with their masks in every frame; see `follow`."""
+        say_waiting("outlining and tracking")
         return follow_targets(ShotTracker(video, self.params, self.device), targets)
 
     def tracked(self, video: Video, candidates: Sequence[Candidate]) -> list[Candidate]:

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from losh.core.media.masks import Rle, area, share_within, union
 from losh.core.media.videos import Video
+from losh.core.runtime.progress import Progress
 from losh.errors import UserError
 from losh.video_tool.candidates.candidate import ONE_OF_ALL, Candidate, Target
 from losh.video_tool.candidates.neighbours import SURE
@@ -52,13 +53,11 @@ def follow_candidates(tracker: ShotTracker, candidates: Sequence[Candidate]) -> 
     for prompts in objects:
         prompts[0].check(tracker.video)
     masks: list[list[Rle | None]] = [[] for _ in objects]
-    missing = []
-    for i, prompts in enumerate(objects):
-        given = {prompt.frame: prompt for prompt in prompts if prompt.mask}
-        if len(given) == tracker.video.count:
-            masks[i] = [tracker.outline(given[t]) for t in sorted(given)]
-        else:
-            missing.append(i)
+    given = [{prompt.frame: prompt for prompt in prompts if prompt.mask} for prompts in objects]
+    missing = [i for i, own in enumerate(given) if len(own) != tracker.video.count]
+    known = [(i, own[t]) for i, own in enumerate(given) if i not in missing for t in sorted(own)]
+    for i, prompt in Progress(known, "outline closely", unit="mask", leave=False) if known else ():
+        masks[i].append(tracker.outline(prompt))
     if missing:
         for i, found in zip(missing, tracker.track([objects[i] for i in missing]), strict=True):
             masks[i] = found
