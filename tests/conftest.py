@@ -131,6 +131,12 @@ def variables() -> Iterator[None]:
         yield
 
 
+@pytest.fixture
+def two_clips_suffice(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Give intervals from two clips on, so that a test of their values needs no larger data."""
+    monkeypatch.setattr("losh.evaluate.bootstrap.FEWEST_CLIPS", 2)
+
+
 @pytest.fixture(scope="session")
 def tiny_data(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Make data/ as it is before training, of a tiny A2D-Sentences named `tiny`; read only."""

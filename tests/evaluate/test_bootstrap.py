@@ -115,6 +115,7 @@ def test_scores_of_frames(at_once, table_of, monkeypatch):
         assert intervals[f"precision_at_{percent}"] == bounds(means(rows, above))
 
 
+@pytest.mark.usefixtures("two_clips_suffice")
 def test_davis_has_them_by_expression_and_none_under_the_best_assignment(table_of):
     sets = {"annot1": videos(15, 4, "annot1"), "annot2_full": videos(9, 4, "annot2_full")}
     keys = [
@@ -149,6 +150,7 @@ def test_kinds_and_splits_are_parts_of_the_samples(table_of):
     }
 
 
+@pytest.mark.usefixtures("two_clips_suffice")
 def test_differences_are_paired_clip_by_clip(table_of):
     """A constant gain has an interval of no width, however far apart the clips are."""
     rows = videos(12, 4)
@@ -161,3 +163,14 @@ def test_differences_are_paired_clip_by_clip(table_of):
     assert intervals["f"] == pytest.approx(percentile_interval(means(rows, gains)), abs=1e-5)
     assert paired_intervals(better, table_of(rows[1:]), ["j"]) == {}
     assert paired_intervals(better, table.drop(columns="frame"), ["j"]) == {}
+
+
+@pytest.mark.parametrize(("clips", "recordings"), [(7, None), (8, None), (16, 7), (16, 8)])
+def test_a_handful_of_clips_or_recordings_gives_no_interval(clips, recordings, table_of):
+    rows = frames(32, clips)
+    names = sorted({row.video for row in rows})
+    if recordings:
+        rows = [replace(x, sources=str(names.index(x.video) % recordings)) for x in rows]
+    table, is_enough = table_of(rows), (recordings or clips) == 8
+    assert bool(score_intervals(table, ["mean_iou"])) == is_enough
+    assert bool(paired_intervals(table, table, ["mean_iou"])) == is_enough

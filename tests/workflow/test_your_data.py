@@ -87,6 +87,11 @@ def test_the_page_leads_from_clips_to_masks_and_a_table(tmp_path):
             assert [Image.open(mask).size[::-1] for mask in masks] == [SIZE] * FRAMES
     assert (root / "overlays/walk.mp4").stat().st_size > 1000 and (root / "sheet.png").is_file()
     assert "J&F by subject" in said["losh summary"]
+    scores = csv.DictReader((root / "models.csv").read_text().splitlines())
+    by_command = {
+        x["model"]: x["j_and_f"] for x in scores if (x["by"], x["split"]) == ("all", "test")
+    }
+    assert len(by_command) == 3 and all(0 <= float(score) <= 1 for score in by_command.values())
     runs = csv.DictReader((root / "metrics/ablation.csv").read_text().splitlines())
     assert {run["row"] for run in runs if run["dataset"].startswith("my_clips")} == ROWS
     table = (root / "metrics/ablation.md").read_text()

@@ -34,3 +34,9 @@ def test_new_inodes_cost_nothing_but_swapped_folders_are_read(tmp_path, monkeypa
     (tmp_path / "a").rename(tmp_path / "old")
     (tmp_path / "b").rename(tmp_path / "a")
     assert digest(10**9) != first
+
+
+def test_looking_at_a_folder_in_windows_does_not_change_it(tmp_path):
+    for name in ("0.png", "Thumbs.db", "desktop.ini"):
+        (tmp_path / name).touch()
+    assert [name for name, _ in digests.files_below(tmp_path, ["."])] == ["./0.png"]

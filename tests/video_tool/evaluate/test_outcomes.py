@@ -111,6 +111,7 @@ CASES = {
 """A sentence about OBJECT -> its kind and its candidates."""
 
 
+@pytest.mark.usefixtures("two_clips_suffice")
 def test_each_sentence_has_its_kind_in_metrics_table_and_report(prepare, tmp_path, capsys):
     source = make_refer_davis17(tmp_path / "davis", train=0, val=2, num_frames=4)
     videos = (source / "DAVIS/ImageSets/2017/val.txt").read_text().split()

@@ -11,6 +11,7 @@ from functools import cache
 from pathlib import Path
 
 from losh.core.runtime.files import (
+    LITTER,
     atomic_write,
     fingerprint,
     project_folder,
@@ -103,7 +104,7 @@ def remembered(root: Path, scratch: Path = SCRATCH) -> Iterator[Digests]:
 def files_below(root: Path, names: Iterable[str]) -> list[tuple[str, str]]:
     """Return the files that are or lie in `root`/name, each by its name below `root` and its path.
 
-    Links are followed, but not in a circle. Hidden files do not count.
+    Links are followed, but not in a circle. Hidden files and `LITTER` do not count.
     """
 
     def walk(name: str, path: str, above: frozenset[str]) -> Iterator[tuple[str, str]]:
@@ -111,7 +112,7 @@ def files_below(root: Path, names: Iterable[str]) -> list[tuple[str, str]]:
             return
         entries: list[os.DirEntry[str]] = []
         with suppress(OSError), os.scandir(path) as listing:
-            entries = [entry for entry in listing if not entry.name.startswith(".")]
+            entries = [entry for entry in listing if not entry.name.startswith((".", *LITTER))]
         for entry in entries:
             if os.path.isdir(entry) if entry.is_symlink() else entry.is_dir():
                 yield from walk(f"{name}/{entry.name}", entry.path, above | {real})

@@ -37,6 +37,8 @@ UNREADABLE = (
 )
 """Errors of `load_tensors` for a file that it cannot read."""
 NOT_TENSORS = "it is not a file of tensors and plain values"
+LITTER = ("Thumbs.db", "desktop.ini", "__MACOSX")
+"""What Windows and macOS leave in a folder that was only looked at or packed."""
 File = TypeVar("File")
 Item = TypeVar("Item")
 

@@ -2,11 +2,11 @@
 
 from pathlib import Path
 
-from losh.core.runtime.files import content_digest
+from losh.core.runtime.files import LITTER, content_digest
 from losh.errors import UserError
 
 OVERWRITE = "Name another file, or add --overwrite"
-LEFTOVERS = (".DS_Store", "._*", "Thumbs.db", "desktop.ini", "labels/*.cache")
+LEFTOVERS = (".DS_Store", "._*", *LITTER, "labels/*.cache")
 """What file managers and Ultralytics put into a folder that they only read."""
 
 

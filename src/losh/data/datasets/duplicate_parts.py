@@ -9,12 +9,12 @@ from itertools import combinations
 from pathlib import Path
 
 from losh.core.reuse.digests import files_below
+from losh.core.runtime.files import LITTER
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.user_files import read_limited
 from losh.data.datasets.archives import checksums, members
 from losh.errors import UserError
 
-LITTER = ("Thumbs.db", "desktop.ini", "__MACOSX")
 IGNORED = (".", *LITTER, "@eaDir", "lost+found", "sources-unpacked")
 """The beginnings of names that belong to no dataset."""
 

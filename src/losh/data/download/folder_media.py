@@ -16,8 +16,8 @@ from losh.core.media.images import VOID, decode_image
 from losh.core.media.masks import area, checked_code
 from losh.core.media.pictures import frame_count, is_raw, read_labels
 from losh.core.media.tiffs import TIFFS
+from losh.core.runtime.files import LITTER
 from losh.core.runtime.limits import excerpt
-from losh.data.datasets.duplicate_parts import LITTER
 from losh.data.datasets.folder import (
     BINARY,
     INDEXED,
