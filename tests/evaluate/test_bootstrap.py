@@ -167,7 +167,7 @@ def test_differences_are_paired_clip_by_clip(table_of):
 
 @pytest.mark.parametrize(("clips", "recordings"), [(7, None), (8, None), (16, 7), (16, 8)])
 def test_a_handful_of_clips_or_recordings_gives_no_interval(clips, recordings, table_of):
-    rows = frames(32, clips)
+    rows = frames(99, clips)
     names = sorted({row.video for row in rows})
     if recordings:
         rows = [replace(x, sources=str(names.index(x.video) % recordings)) for x in rows]

@@ -118,7 +118,7 @@ def origin(tmp_path: Path) -> Path:
     raw = changed(
         yaml.safe_load(default_params()),
         datasets__moving_shapes__train_videos=4,
-        datasets__moving_shapes__test_videos=2,
+        datasets__moving_shapes__test_videos=8,
         datasets__moving_shapes__num_frames=8,
         evaluate__pictures=1,
         train__validation_fraction=0.25,

@@ -40,7 +40,7 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
     install(root)
     short = {"train.steps_per_epoch": 2, "train.batch_size": 1, "train.validation_fraction": 0}
     raw = changed(yaml.safe_load(default_params()), **short)
-    raw["datasets"]["moving_shapes"] |= {"train_videos": 1, "test_videos": 2, "num_frames": 8}
+    raw["datasets"]["moving_shapes"] |= {"train_videos": 1, "test_videos": 8, "num_frames": 8}
     changed(raw, evaluate__pictures=0, train__losses__consistency=0)
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
     said = {}
