@@ -12,7 +12,8 @@ first box that lies wholly in the picture is the prompt. `on_object` is the shar
 frames in which most of the mask lies in the true box.
 
 Two processes take turns, case by case, and each case is printed as a line of JSON. Both have masked
-one picture before, to load their networks. Peak memory is that of all cases so far.
+one picture before, to load their networks. Peak memory is that of all cases so far. `least_iou`
+compares the two checkouts' masks, in the frame and sentence where they differ most.
 """
 
 import argparse
@@ -38,6 +39,8 @@ Case = dict[str, Any]
 
 def main() -> None:
     """Print each case's results, and at the end the ratio of all times."""
+    from losh.core.media.masks import mask_iou
+
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("dataset", type=Path, nargs="?")
     parser.add_argument("other", type=Path)
@@ -75,6 +78,8 @@ def main() -> None:
                 print(json.dumps(case), file=worker.stdin, flush=True)
                 row[name] = json.loads(worker.stdout.readline() or sys.exit(f"{name} has failed"))
                 totals[name] += row[name]["cpu_seconds"]
+            pairs = zip(*(row[name].pop("masks") for name in runs), strict=True)
+            row["least_iou"] = round(min(mask_iou(*pair) for pair in pairs), 4)
             ratio = row["this"]["cpu_seconds"] / row["other"]["cpu_seconds"]
             print(json.dumps(row | {"time_ratio": round(ratio, 2)}), flush=True)
     print(json.dumps({"case": "all", "time_ratio": round(totals["this"] / totals["other"], 2)}))
@@ -115,6 +120,7 @@ def measure(model: Any, case: Case) -> dict[str, Any]:
     """Run one case; scoring its masks does not count as time."""
     from losh import Prompt
     from losh.core.media.j_and_f import j_and_f
+    from losh.core.media.masks import encode
     from losh.video_tool.predict.clips import open_clip
 
     path, boxes = Path(case["clip"]), {}
@@ -132,9 +138,10 @@ def measure(model: Any, case: Case) -> dict[str, Any]:
         clip = open_clip(path, end=case["count"])
         stream = model.stream(clip, case["sentences"])
     truths = sorted(Path(case["truth"]).glob("*.png")) if "truth" in case else []
-    seconds, scores, since = 0.0, [], process_time()
+    seconds, scores, masks, since = 0.0, [], [], process_time()
     for t, masked in enumerate(stream):
         seconds += process_time() - since
+        masks += map(encode, masked.masks)
         if truths:
             labels = np.array(Image.open(truths[t]))
             pairs = zip(masked.masks, case["objects"], strict=True)
@@ -149,6 +156,7 @@ def measure(model: Any, case: Case) -> dict[str, Any]:
         "frames": clip.count,
         "cpu_seconds": round(seconds, 3),
         "peak_megabytes": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024,
+        "masks": masks,
         score: np.mean(scores, 0).round(4).tolist(),
     }
 

@@ -9,10 +9,13 @@ import pytest
 import torch
 from fixtures.losh_sam2_models import save_losh_sam2_models
 from fixtures.ready_models import save_ready_models
+from transformers import SiglipModel
 from video_tool.predict.made_clips import source
 
 from losh.core.media import videos
 from losh.core.media.drawing import outline, overlay
+from losh.networks.pretrained.weights import find_weights
+from losh.video_tool.commands.predict import run_predict
 from losh.video_tool.predict.clips import open_clip
 from losh.video_tool.predict.outputs import OutputPaths
 from losh.video_tool.predict.predict import Request, Session
@@ -68,6 +71,19 @@ def test_a_prediction_measures_changes_once_while_it_counts_the_frames(
     assert found == expected
     # For the key frames and for the outputs; tracking would read it again.
     assert min(calls.values(), default=0) == (0 if is_short else 2)
+
+
+def test_the_command_announces_each_step_once_and_the_library_none(weights, tmp_path, capsys):
+    clip = source(str(tmp_path / "in.mp4"), count=2)
+    settings = Settings(zero_shot=weights | {"chooser": "rules", "absent_below": -1000})
+    request = Request(clip, ["a person"], OutputPaths(masks=tmp_path / "masks"), ["a person"])
+    run_predict(request, None, Path("losh_sam2"), settings)
+    lines = capsys.readouterr().out.splitlines()
+    steps = [line for line in lines if line.endswith(" ...")]
+    assert lines[0] == steps[0] and len({*steps}) == len(steps)
+    assert {"reading", "finding", "choosing", "outlining"} <= {step.split()[0] for step in steps}
+    find_weights(weights["matcher"]).network(SiglipModel)
+    assert not capsys.readouterr().out
 
 
 def test_kept_frames_are_those_of_the_file(tmp_path):
