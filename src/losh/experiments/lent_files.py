@@ -34,7 +34,7 @@ def lent_files(copy: Repo) -> Iterator[None]:
     real = above_outs | {folder for dep in deps for folder in dep.parents}
 
     def lacking(source: Path, target: Path) -> Iterator[tuple[Path, Path]]:
-        for file in filter(Path.exists, source.iterdir()):
+        for file in filter(os.path.exists, source.iterdir()):
             place = target / file.name
             if place in own or place.is_symlink() or any(fnmatch(file.name, x) for x in _NEVER):
                 continue
@@ -53,7 +53,7 @@ def lent_files(copy: Repo) -> Iterator[None]:
                 place.symlink_to(file)
             lent.callback(place.unlink, missing_ok=True)
         for beside in {*original.parent.glob("*")} - {original}:
-            with suppress(FileExistsError):  # a killed run has left it
+            with suppress(FileExistsError):  # another run has lent it
                 (link := top.parent / beside.name).symlink_to(beside)
                 lent.callback(link.unlink, missing_ok=True)
         yield

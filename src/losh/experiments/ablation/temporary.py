@@ -39,7 +39,9 @@ def only_ablation() -> Iterator[None]:
                 raise UserError(what, "Wait for it, or stop its `exp run`")
             prefix = (git(Path(), "rev-parse", "--show-prefix") or "").rstrip("\n")
             for copy in Path(COPIES, "standalone").glob("*"):
-                if (copy / prefix / _LOCK).exists():
+                if copy.is_symlink():  # of `lent_files`
+                    copy.unlink()
+                elif (copy / prefix / _LOCK).exists():
                     shutil.rmtree(copy, ignore_errors=True)
         os.set_inheritable(lock.fileno(), True)  # DVC may outlive this process
         yield
