@@ -51,8 +51,8 @@ def submit(options: list[str]) -> None:
     try:
         for stage in stages if "train" in changed else [s for s in stages if s in changed]:
             # One by one: each job ends with `dvc commit`, and two of those cannot run at once.
-            said = _sbatch("--parsable", *options, *last, str(SCRIPT), *stage.split("@", 1))
-            jobs[stage] = said.strip().partition(";")[0]
+            output = _sbatch("--parsable", *options, *last, str(SCRIPT), *stage.split("@", 1))
+            jobs[stage] = output.strip().partition(";")[0]
             last = [f"--dependency=afterok:{jobs[stage]}", "--kill-on-invalid-dep=yes"]
     except BaseException:
         if jobs:

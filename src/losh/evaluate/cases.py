@@ -60,7 +60,7 @@ def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
     for kind in OUTCOMES:
         of_kind = [row for row in ranked if row.kind == kind]
         worst = _of_many_videos(of_kind, (min(count, STRIPS) + 2) // 3)
-        strips += [(kind, row, row.telling) for row in worst]
+        strips += [(kind, row, row.of_outcome) for row in worst]
     for number, (group, row, shown) in enumerate(strips):
         assert shown is not None
         tiles = []

@@ -21,7 +21,7 @@ from losh.evaluate.score_cache import FinishedParts
 from losh.inference.segmenter import Segmenter
 
 STREAMS = ("long", "short")
-_SHOWN = ("shown", "telling", "first", "worst")
+_SHOWN = ("shown", "of_outcome", "first", "worst")
 """The fields of `ExpressionRow` that hold a `ShownMask`."""
 DIGITS = 4
 """Decimals of the scores in metrics/: more would be noise in `dvc metrics diff`."""
@@ -104,7 +104,7 @@ class ExpressionRow:
     """The sum of J in frames with a mask and the object, over frames with one of the two."""
     shown: ShownMask | None = None
     """The masks that the report shows."""
-    telling: ShownMask | None = None
+    of_outcome: ShownMask | None = None
     """The masks that explain `kind`: the first outline if that failed, else the worst frame."""
     first: ShownMask | None = field(default=None, kw_only=True)
     worst: ShownMask | None = field(default=None, kw_only=True)

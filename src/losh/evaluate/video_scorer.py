@@ -255,7 +255,7 @@ def _row_of(video: str, track: _Track) -> ExpressionRow:
         v_iou=sum(j for (j, _), pair in overlaps if all(pair)) / either if either else 1.0,
         metrics=mean_metrics(track.metrics),
         shown=track.shown,
-        telling=track.worst if kind in ("good", "lost") else track.start or track.worst,
+        of_outcome=track.worst if kind in ("good", "lost") else track.start or track.worst,
         first=track.first,
         worst=track.worst,
         over_time=[*zip(track.frames, (j for j, _ in track.jfs), visible, strict=True)],

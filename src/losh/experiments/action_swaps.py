@@ -73,8 +73,8 @@ def _misread(motion: str, relation: Relation | None) -> bool:
 
 def _words_in(text: str, motion: str) -> str | None:
     """Return the words in which the sentence says the motion; None unless they stand there once."""
-    said = [words for words in MOTION_WORDS[motion] if f" {words} " in f" {text} "]
-    longest = max(said, key=len, default=None)
+    present = [words for words in MOTION_WORDS[motion] if f" {words} " in f" {text} "]
+    longest = max(present, key=len, default=None)
     return longest if longest and text.count(longest) == 1 else None
 
 

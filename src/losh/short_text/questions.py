@@ -88,10 +88,10 @@ def _asks_in_front(words: list[Word], i: int, start: int) -> bool:
 def _is_about_an_action(words: list[Word]) -> bool:
     """Whether the answer is no thing: "what is the man doing?", "what does he look like?"."""
     clause = takewhile(lambda word: word.lower not in lists.RELATIVES, words[1:])
-    said = [word.lower for word in clause]
-    return said[-2:] == ["look", "like"] or any(
+    lower = [word.lower for word in clause]
+    return lower[-2:] == ["look", "like"] or any(
         word in {"do", "doing"} and after in lists.PREPOSITIONS | _WHEREABOUTS | {""}
-        for word, after in zip(said, [*said, ""][1:], strict=True)
+        for word, after in zip(lower, [*lower, ""][1:], strict=True)
     )
 
 

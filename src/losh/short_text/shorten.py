@@ -183,9 +183,9 @@ def _without(words: list[Word], subject: list[int], dropped: set[int]) -> list[i
 
 def _is_own(words: list[Word], between: range, phrase: list[int], places: set[int]) -> bool:
     """Whether a phrase still describes the subject once the words `between` are gone."""
-    said = [words[i].lower for i in between]
+    lower = [words[i].lower for i in between]
     # The sentence's own verb leads back: "a man with a dog is wearing a hat".
-    resumed = not lists.BE.isdisjoint(said) and lists.RELATIVES.isdisjoint(said)
+    resumed = not lists.BE.isdisjoint(lower) and lists.RELATIVES.isdisjoint(lower)
     if resumed or not has_noun(words, between):
         return True
     if phrase[0] in places:

@@ -178,12 +178,12 @@ def mirror_words(text: str) -> str:
     return _TURN.sub(_other_turn, _JOINED.sub(mirrored, text))
 
 
-def _other_side(said: re.Match[str]) -> str:
-    return _cased_like(said[0], "right" if said[0].lower() == "left" else "left")
+def _other_side(match: re.Match[str]) -> str:
+    return _cased_like(match[0], "right" if match[0].lower() == "left" else "left")
 
 
-def _other_turn(said: re.Match[str]) -> str:
-    return _cased_like(said[0], "clockwise" if said["against"] else "counterclockwise")
+def _other_turn(match: re.Match[str]) -> str:
+    return _cased_like(match[0], "clockwise" if match["against"] else "counterclockwise")
 
 
 def _cased_like(word: str, other: str) -> str:

@@ -115,5 +115,5 @@ def test_two_colours_are_both_objects_unless_one_object_was_taught_with_them():
 def test_a_word_of_shape_is_measured_unless_it_was_taught():
     known = Vocabulary({"cell": subject("cell", "the cell", "the round cell")})
     taught, measured = (known.request(f"the {word} cells", ["cell"]) for word in ("round", "dark"))
-    assert taught.query.shown[0][0] == "the round cell" and not taught.said.where
-    assert measured.said.where and not measured.unknown
+    assert taught.query.shown[0][0] == "the round cell" and not taught.description.where
+    assert measured.description.where and not measured.unknown

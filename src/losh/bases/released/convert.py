@@ -225,10 +225,10 @@ def import_checkpoint(
     imported, sections = config["imported"], config["model"]
     sizes = [f"window {config['window']}{'' if 'window' in imported else ' (assumed)'}"]
     sizes += [f"{name} {config[name]}" for name in SIDES]
-    said = f"{sections['base']} on {sections['backbone']['name']}; {', '.join(sizes)}"
+    line = f"{sections['base']} on {sections['backbone']['name']}; {', '.join(sizes)}"
     if all(name in imported for name in SIDES):
-        return said
-    return f"{said}. A benchmark's published sides replace those that you did not give"
+        return line
+    return f"{line}. A benchmark's published sides replace those that you did not give"
 
 
 def import_for_scoring(source: Path, kind: str, out: Path, params: Params | None = None) -> None:

@@ -126,8 +126,8 @@ def download_bar(name: str) -> Iterator[Any]:
 
 def say_waiting(what: str) -> None:
     """Tell the listener, if there is one, of work that has no bar; see also `announcing`."""
-    if (said := _ANNOUNCED.get()) is not None and what not in said:
-        said.add(what)
+    if (announced := _ANNOUNCED.get()) is not None and what not in announced:
+        announced.add(what)
         with tqdm.external_write_mode():
             print(f"{what} ...", flush=True)
     if (listener := _LISTENER.get()) is not None:

@@ -147,8 +147,8 @@ def check_folder(root: Path, kept: Path | None = None) -> Checked:
     has_table = (root / TABLE).exists()
     rows = _read_rows(root, checked, _names_of(media)) if has_table else []
     if (root / CLASS).is_file():
-        said = {row.video for row in rows}
-        rest = [name for name, files in media.items() if not said & {*map(tidy, (name, *files))}]
+        listed = {row.video for row in rows}
+        rest = [name for name, files in media.items() if not listed & {*map(tidy, (name, *files))}]
         rows += _rows_of_class(root, rest, checked)
     elif not has_table:
         what = f"is missing. If all masks show one class, it is enough to name that in {CLASS}"

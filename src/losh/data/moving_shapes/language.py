@@ -225,7 +225,7 @@ def _sample_noun(
     look = shape.look
     says = rng.random(3) < (0.0 if look.colour in mix.unnamed_colours else colour, size, texture)
     words = zip((look.colour, look.size, look.texture), says, strict=True)
-    return Noun(look.shape, *(word if said else None for word, said in words))
+    return Noun(look.shape, *(word if is_named else None for word, is_named in words))
 
 
 PATTERNS = {"striped": "stripes", "dotted": "dots", "checkered": "checks"}

@@ -74,13 +74,13 @@ class Comparison:
     @property
     def notes(self) -> list[str]:
         """What a reader must know of the scores, each said once."""
-        said: dict[str, list[str]] = {}
+        by_mark: dict[str, list[str]] = {}
         for run in self.runs:
             for mark in marks_of({key: x for key, x in run.scores.items() if key != GIVEN}):
-                said.setdefault(mark, []).append(run.model.name)
+                by_mark.setdefault(mark, []).append(run.model.name)
         return [
             f"The scores {'' if len(names) == len(self.runs) else f'of {_joined(names)} '}{mark}."
-            for mark, names in said.items()
+            for mark, names in by_mark.items()
         ]
 
 

@@ -94,9 +94,9 @@ def _verdict(one: Comparison, params: EvaluateParams) -> str:
     best, *others = (run.model for run in one.runs)
     close = [x.name for x in others if one.intervals.get(x.name, (0, 0))[1] >= 0]
     if not others:
-        said = f"{best.name} has {_heading(one.score)} {one.scores.iloc[0, 0]:.3f}"
+        verdict = f"{best.name} has {_heading(one.score)} {one.scores.iloc[0, 0]:.3f}"
     elif not close:
-        said = f"{best.name} gives the best masks"
+        verdict = f"{best.name} gives the best masks"
     else:
         by_video = one.sentences.groupby("video").mean()
         gains = by_video[best.name] - by_video[close[0]]
@@ -109,11 +109,11 @@ def _verdict(one: Comparison, params: EvaluateParams) -> str:
             f"{lead} of {_counted(one.videos, 'video')}."
         )
     if GIVEN_MASKS in best.config or not has_tool():
-        return f"{said}."
+        return f"{verdict}."
     command = ["losh", "predict", "VIDEO", "SENTENCE", "--model", best.file_name]
     command += predict_options({f"evaluate.{key}": value for key, value in params})
     steps = filter(None, [best.first_step, shlex.join(command)])
-    return "\n    ".join([f"{said}. To use it:", *steps])
+    return "\n    ".join([f"{verdict}. To use it:", *steps])
 
 
 def require_outputs(paths: Sequence[Path], overwrite: bool) -> None:

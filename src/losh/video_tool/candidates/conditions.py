@@ -287,8 +287,8 @@ class ConditionTester(ABC):
         is_clear &= order.measure not in ("distance", "corner") and (order.sign > 0 or able.all())
         return able & (values > ordered[cut] + gaps[cut] / 2), values, every & ~is_clear
 
-    def _comparison(self, said: Comparison, own: Measures) -> tuple[np.ndarray, ...]:
-        order, than = said.order, said.than
+    def _comparison(self, condition: Comparison, own: Measures) -> tuple[np.ndarray, ...]:
+        order, than = condition.order, condition.than
         (values, tie), sign = self.values(order, own), order.sign or 1
         power, strength = 2 if order.measure == "size" else 1, values  # sizes are sides
         if isinstance(than, Phrase):
@@ -314,8 +314,8 @@ class ConditionTester(ABC):
         margin = np.maximum(margin, ALIKE * abs(values) / power * (order.measure not in "xy"))
         return abs(lead) <= margin, -abs(lead), abs(abs(lead) / margin - 1.1) < 0.6
 
-    def _relation(self, said: Relation, own: Measures) -> tuple[np.ndarray, ...]:
-        name, first = said.name, said.landmarks[0]
+    def _relation(self, condition: Relation, own: Measures) -> tuple[np.ndarray, ...]:
+        name, first = condition.name, condition.landmarks[0]
         none, centres = np.zeros(len(own.objects), bool), own.at(own.centres, self.when)
         if name in ("approaching", "leaving"):
             moves = self.moves(own)
@@ -338,7 +338,7 @@ class ConditionTester(ABC):
             cut = own.is_cut[:, own.period].max(1)
             holds = np.min([cut[:, *side] for side in sides], 0) if sides else cut.max((1, 2))
             return holds, holds * 1.0, none
-        found = [self.landmark(one) for one in said.landmarks if isinstance(one, Phrase)]
+        found = [self.landmark(one) for one in condition.landmarks if isinstance(one, Phrase)]
         if len(groups := [group for group in found if group]) < len(found):
             return none, none * 0.0, none
         group, able = groups[0], ~self._are_barred(own, groups[0])

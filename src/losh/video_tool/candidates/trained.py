@@ -231,8 +231,8 @@ def _means_all(sentence: str, candidates: Sequence[Candidate], chosen: Sequence[
     reading, labels = read(sentence), {candidates[i].label for i in chosen}
     sure = {i for i, one in enumerate(candidates) if one.label in labels and one.score >= SURE}
     is_open = bool(reading.flag("plural")) and count_of(sentence) in (0, ALL)
-    said = [word for word in reading.words if word not in {*DETERMINERS, "all", "of"}]
-    is_bare = len(said) <= len(" ".join(reading.nouns).split())
+    content = [word for word in reading.words if word not in {*DETERMINERS, "all", "of"}]
+    is_bare = len(content) <= len(" ".join(reading.nouns).split())
     return is_open and len(chosen) > 1 and (is_bare or sure <= {*chosen})
 
 

@@ -174,8 +174,8 @@ def add_motion(example: Example, rng: Random, ways: dict[Object, str] | None = N
     """
     if ways is None:
         text = example.question.long
-        said = "still" if is_still(text) else {1: "right", -1: "left", 0: ""}[heading_of(text)]
-        ways = {one: said for one in example.right if said}
+        stated = "still" if is_still(text) else {1: "right", -1: "left", 0: ""}[heading_of(text)]
+        ways = {one: stated for one in example.right if stated}
     for one in example.objects:
         moves = rng.random() < (0.75 if one in example.right else 0.35)
         one.motion = _motion(ways.get(one) or (rng.choice(WAYS) if moves else "still"), rng)

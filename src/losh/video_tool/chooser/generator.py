@@ -137,7 +137,7 @@ class Generator:
         rng, question = self.rng, example.question
         meant = {self.kinds[one] for one in example.right if one in self.kinds} or {self.label}
         texts = [read(text).words for text in (question.long, question.short)]
-        said = [({COLOURS[i] for i in colours_of(text)}, sex_of(text)) for text in texts]
+        named = [({COLOURS[i] for i in colours_of(text)}, sex_of(text)) for text in texts]
         level, question.seen = rng.gauss(-1.75, 0.5), True
         lacks = [bool(split_lack(text)[1]) for text in (question.long, question.short)]
         if self.mistaken:
@@ -148,11 +148,9 @@ class Generator:
             # A false box looks much like what it is taken for, so its confidence has to tell.
             is_false = one not in self.kinds and one.label in {*meant, self.other_noun}
             fits = 0.65 if is_false else (self.kinds.get(one) in meant) * (1 - 0.15 * is_small(one))
-            for (colours, sex), names_action, lack in zip(said, (1, 0.5), lacks, strict=True):
-                has, agrees = (
-                    self.colours.get(one) in colours,
-                    sex * is_person * self.sexes.get(one, 0),
-                )
+            for (colours, sex), names_action, lack in zip(named, (1, 0.5), lacks, strict=True):
+                has = self.colours.get(one) in colours
+                agrees = sex * is_person * self.sexes.get(one, 0)
                 match = level + 1.2 * fits + 0.3 * agrees
                 match += (0.5 * has - 0.35) * bool(colours)
                 match += lack * (0.7 * (one in example.right) - 0.35 + 0.3 * noise[6])
@@ -235,10 +233,8 @@ class Generator:
         text = rng.choice(words.PLACES[place])
         if deny:
             text = f"the {text[1:]} one" if text[0] == "<" else text
-            text, there = (
-                f"{rng.choice(words.DENIALS)} {text}",
-                [o for o in order if o not in there],
-            )
+            text = f"{rng.choice(words.DENIALS)} {text}"
+            there = [one for one in order if one not in there]
         phrase.add(text, there)
 
     def _move(self, phrase: _Phrase, count: int) -> None:
@@ -449,10 +445,8 @@ class Generator:
         rng, people = self.rng, self._of("person")
         if not people or self.other_noun:
             raise _Unclear
-        owner, (place, nouns) = (
-            self._single("person", plain=True),
-            rng.choice(list(words.PARTS.items())),
-        )
+        owner = self._single("person", plain=True)
+        place, nouns = rng.choice(list(words.PARTS.items()))
         noun, self.searched, parts = rng.choice(nouns), True, {}
         for person in people:
             person.found = rng.uniform(0.1, 1) * (rng.random() < 0.4)

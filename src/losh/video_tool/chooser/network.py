@@ -127,7 +127,7 @@ class Base(nn.Module):
         labels, words, nouns = (
             F.embedding(rows, batch.vectors) for rows in (batch.labels, texts.words, texts.nouns)
         )
-        said, asked = labels @ words.mT, labels @ nouns.mT  # [B, N, S], [B, N, 3]
+        cosines, asked = labels @ words.mT, labels @ nouns.mT  # [B, N, S], [B, N, 3]
         best = asked.amax(2)
         heading, still, negated, ordinal = map(
             texts.flag, ("heading", "still", "negated", "ordinal")
@@ -139,7 +139,7 @@ class Base(nn.Module):
             4 * best - 1,
             4 * asked[..., 0] - 1,
             4 * (best - best.amax(1, keepdim=True)),
-            4 * said.amax(2) - 1,
+            4 * cosines.amax(2) - 1,
             2 * heading * motion["direction"],
             2 * heading * (5 * motion["across"]).tanh(),
             still * motion["log_speed"],
@@ -148,8 +148,8 @@ class Base(nn.Module):
             1.5 * ((-stated).relu() * places).sum(2),
             3 * (stated[..., :4].abs() * (ranks + 1 == ordinal[..., None])).sum(2),
         ]
-        beside = geometry.neighbour(batch, said.amax(2) > MENTIONED)
-        of_words = torch.stack([said.amax(1), (words @ nouns.mT).amax(2)], 2)
+        beside = geometry.neighbour(batch, cosines.amax(2) > MENTIONED)
+        of_words = torch.stack([cosines.amax(1), (words @ nouns.mT).amax(2)], 2)
         return torch.cat([torch.stack(of_objects, 2), beside], 2), 4 * of_words - 1
 
     def decode(self, memory: Tensor, batch: Batch, cues: Tensor) -> Prediction:

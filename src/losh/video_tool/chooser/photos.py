@@ -69,10 +69,10 @@ class Photos:
             question.long = question.short = f"the {label} {place}"
         return Example(question, right)
 
-    def _ask(self, said: Sentence, of: Sentence) -> Question:
+    def _ask(self, sentence: Sentence, of: Sentence) -> Question:
         """Ask a sentence of the photo of another."""
-        texts = self.stores[said.dataset]
-        return self.stores[of.dataset].on_detections(of.scene, said.long, said.short, texts)
+        texts = self.stores[sentence.dataset]
+        return self.stores[of.dataset].on_detections(of.scene, sentence.long, sentence.short, texts)
 
     def _negative(self, sentence: Sentence, rng: Random) -> Question | None:
         is_alike = rng.random() < LOOK_ALIKE

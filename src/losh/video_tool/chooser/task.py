@@ -147,9 +147,9 @@ class Training(TrainingTask):
             augment.zoom_out(example.objects, rng)
         if rng.random() < self.own.noise:
             augment.add_detector_noise(example, rng, self.labels, exact=True)
-        said = read(example.question.long).words
-        needs_cues = generator.actor or "lacking" in said or not example.right
-        if rng.random() < 0.8 or colours_of(said) or sex_of(said) or needs_cues:
+        words = read(example.question.long).words
+        needs_cues = generator.actor or "lacking" in words or not example.right
+        if rng.random() < 0.8 or colours_of(words) or sex_of(words) or needs_cues:
             generator.add_cues(example)
         if generator.ways or rng.random() < 2 * VIDEOS:
             augment.add_motion(example, rng, generator.ways or None)
@@ -158,8 +158,8 @@ class Training(TrainingTask):
     def _on_true_boxes(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
         objects = true_objects(sentence.scene, self.own.num_queries)
         other = negative_sentence(sentence, self.layouts, rng, False) if absent else None
-        said = other or sentence
-        question = Question(said.long, said.short, list(objects.values()))
+        asked = other or sentence
+        question = Question(asked.long, asked.short, list(objects.values()))
         example = Example(question, [] if other else [objects[sentence.instance]])
         if rng.random() < 0.1:  # as without spaCy
             question.short = question.long

@@ -448,21 +448,23 @@ class _Reader:
         return words[last + len(number) :]
 
     def graded(
-        self, draft: Draft, order: Order, said: re.Match[str], plain: Condition | None = None
+        self, draft: Draft, order: Order, match: re.Match[str], plain: Condition | None = None
     ) -> None:
         """Add "large", "larger than X" or "largest"; `plain` is the condition of the first."""
-        grade = (said["grade"] or "").strip()
+        grade = (match["grade"] or "").strip()
         if grade in ("least", "less"):
             order, plain = replace(order, sign=-order.sign), None
         if grade == "as" and self.take("as "):
             draft.add(Comparison(replace(order, sign=0), self.landmark(draft)))
         elif grade not in ("most", "least"):
             draft.add(plain or Degree(order), order, is_open=bool(grade))
-        elif draft.picks[-1].count > 1 and re.search(r"\bis (?:the )?$", self.text[: said.start()]):
+        elif draft.picks[-1].count > 1 and re.search(
+            r"\bis (?:the )?$", self.text[: match.start()]
+        ):
             draft.among = draft.phrases(self.doubts)[0]  # "which of the two largest is leftmost"
             draft.picks, draft.clauses, draft.several = [Pick(order)], [], False
         elif not draft.rank_by(order):
-            self.doubt(said.start(), "loosely, since another order comes first")
+            self.doubt(match.start(), "loosely, since another order comes first")
 
     # What is not understood, although its words are.
 
@@ -470,14 +472,14 @@ class _Reader:
         rf"{_BECOMES}(?:more|less) (?!large|small|near|far)\S+ |(?:speed|slow)\w* (?:up|down) "
         r"|every (?:other|\d+th) |back and 4th |(?:up and down|side by side) |at (?:least|most) "
     )
-    def _unknown(self, draft: Draft, said: re.Match[str]) -> None:
-        self.skip(said.start())
-        draft.several = True if said[0].startswith("every") else draft.several
+    def _unknown(self, draft: Draft, match: re.Match[str]) -> None:
+        self.skip(match.start())
+        draft.several = True if match[0].startswith("every") else draft.several
 
     @_rule(rf"(?:behind|in front of|past|before|after|opposite|beyond|along) (?={_DET}(?!{SIDE} ))")
-    def _unknown_relation(self, draft: Draft, said: re.Match[str]) -> None:
+    def _unknown_relation(self, draft: Draft, match: re.Match[str]) -> None:
         self.landmark(draft)
-        self.skip(said.start())
+        self.skip(match.start())
         draft.settle()
 
     # Time, and words that add nothing.
@@ -489,21 +491,21 @@ class _Reader:
         rf"(?=(?:in|on|at|as|most|near|above|below) )"
         rf"|still (?={_MOVES}|\w+ing |visible |present |there |in {_FRAME})"
     )
-    def _time(self, draft: Draft, said: re.Match[str]) -> None:
-        when = "start" if said["start"] or said["first"] or said["starts"] else "end"
-        if said[0] == "still " and (self.when or self.sees(r".*\b(?:start|beginning|1th) ")):
+    def _time(self, draft: Draft, match: re.Match[str]) -> None:
+        when = "start" if match["start"] or match["first"] or match["starts"] else "end"
+        if match[0] == "still " and (self.when or self.sees(r".*\b(?:start|beginning|1th) ")):
             return
         if self.when not in ("", when):
-            self.skip(said.start())
-        elif when == "end" and re.search(_HAS_CHANGED, self.text[: said.start()]):
-            self.doubt(said.start(), "for the whole clip")
+            self.skip(match.start())
+        elif when == "end" and re.search(_HAS_CHANGED, self.text[: match.start()]):
+            self.doubt(match.start(), "for the whole clip")
         else:
             self.when = when
             has_others = self.sees(r"(?:\S+ )*(?:and|but|that|which) ") or (
                 draft.clauses and re.search(" (?:and|but) ", self.text)
             )
             if has_others or draft.role == "exception":
-                self.doubt(said.start(), "as the moment of the whole sentence")
+                self.doubt(match.start(), "as the moment of the whole sentence")
 
     @_rule(
         rf"(?:in|of|on|within|throughout|during|across|over) {_FRAME}|over time |at all "
@@ -512,22 +514,22 @@ class _Reader:
         r"|(?:sit|sits|sitting|lies?|lying|stands?|standing|appears?|stays?|remains?) "
         r"(?=(?:in|on|at|to) the (?!same)|most |near |above |below |between )"
     )
-    def _nothing(self, draft: Draft, said: re.Match[str]) -> None:
+    def _nothing(self, draft: Draft, match: re.Match[str]) -> None:
         pass
 
     @_rule(rf"(?:in|by) ({any_of(_QUANTITIES)}) ")
-    def _by_measure(self, draft: Draft, said: re.Match[str]) -> None:
-        measure, pick = _QUANTITIES[said[1]], draft.picks[-1]
+    def _by_measure(self, draft: Draft, match: re.Match[str]) -> None:
+        measure, pick = _QUANTITIES[match[1]], draft.picks[-1]
         orders = [pick.order, *(one.order for one in draft.clauses)]
         if not any(orders) and (pick.ranks or pick.count):
             pick.order = Order(measure)
         elif not any(order and order.measure == measure for order in orders):
-            self.skip(said.start())
+            self.skip(match.start())
 
     @_rule(r"but one |next (?=most (?!near ))")
-    def _second(self, draft: Draft, said: re.Match[str]) -> bool | None:
+    def _second(self, draft: Draft, match: re.Match[str]) -> bool | None:
         pick = draft.picks[-1]
-        if said[0] == "but one " and not (pick.order or pick.ranks):  # "all but one"
+        if match[0] == "but one " and not (pick.order or pick.ranks):  # "all but one"
             return False
         pick.ranks = (-2,) if pick.ranks == (-1,) else (2,)
         return None
@@ -539,7 +541,7 @@ class _Reader:
         r"|(?:but(?: not| for)?|save|without|not(?: among| one of)?|neither) "
         r"(?=(?:the (?!same )|those |\d+ |one $))|(?<=all )but "
     )
-    def _except(self, draft: Draft, said: re.Match[str]) -> None:
+    def _except(self, draft: Draft, match: re.Match[str]) -> None:
         draft.settle()
         for one in self.joined("exception"):
             draft.kind = draft.kind or one.kind
@@ -554,20 +556,20 @@ class _Reader:
         r"(?:no more long(?! than)|not|never|non|no|neither|without|hardly|barely) "
         rf"|outside (?:of )?(?=the (?:{SIDE}|{_NTH}))"
     )
-    def _not(self, draft: Draft, said: re.Match[str]) -> None:
-        draft.denies, draft.negation = not draft.denies, said.span()
-        if said[0] == "no more long ":
+    def _not(self, draft: Draft, match: re.Match[str]) -> None:
+        draft.denies, draft.negation = not draft.denies, match.span()
+        if match[0] == "no more long ":
             self.when = self.when or "end"
-            self.doubt(said.start(), f'for "not at the {self.when}", whatever was before')
+            self.doubt(match.start(), f'for "not at the {self.when}", whatever was before')
 
     @_rule(r"(and|or|nor|but|while|,|either) ")
-    def _joint(self, draft: Draft, said: re.Match[str]) -> None:
-        if said[1] != "either":
+    def _joint(self, draft: Draft, match: re.Match[str]) -> None:
+        if match[1] != "either":
             self.skip_negation(draft)
-        if said[1] == "and" and draft.is_past_noun and draft.clauses and self.sees("the "):
+        if match[1] == "and" and draft.is_past_noun and draft.clauses and self.sees("the "):
             draft.joint = "or"  # "in the top row and the left column"
-        elif said[1] != "either":
-            draft.joint = {"or": "or", "nor": "or", ",": draft.joint or ","}.get(said[1], "and")
+        elif match[1] != "either":
+            draft.joint = {"or": "or", "nor": "or", ",": draft.joint or ","}.get(match[1], "and")
 
     # Motion and growth.
 
@@ -578,15 +580,15 @@ class _Reader:
         r"|swell(?:s|ing)?|enlarg(?:es?|ing)|increas\w+ in (?:size|area)"
         r"|whose (?:size|area) (?:is )?increas\w+) "
     )
-    def _growth(self, draft: Draft, said: re.Match[str]) -> None:
-        draft.verb = said.lastgroup or ""
+    def _growth(self, draft: Draft, match: re.Match[str]) -> None:
+        draft.verb = match.lastgroup or ""
         draft.add(State(draft.verb), is_open=True)
 
     @_rule(rf"{_GRADE}(?P<pace>fast|slow) (?P<verb>growing|shrinking) ")
-    def _pace_of_growth(self, draft: Draft, said: re.Match[str]) -> None:
-        draft.verb = said["verb"]
+    def _pace_of_growth(self, draft: Draft, match: re.Match[str]) -> None:
+        draft.verb = match["verb"]
         draft.add(State(draft.verb), is_open=True)
-        self._pace(draft, said)
+        self._pace(draft, match)
 
     @_rule(
         r"(?P<resizing>chang\w+ (?:in |its |their )?(?:size|area)|whose size changes) "
@@ -602,8 +604,8 @@ class _Reader:
         rf"(?:{_FRAME})?(?=$|and |or )"
         rf"|(?P<disappearing>(?:disappear|vanish)\w* |(?:leav|exit)\w+ {_FRAME})"
     )
-    def _state(self, draft: Draft, said: re.Match[str]) -> None:
-        name = said.lastgroup or ""
+    def _state(self, draft: Draft, match: re.Match[str]) -> None:
+        name = match.lastgroup or ""
         opposite = {"steady": State("resizing"), "still": MOVING}.get(name)
         draft.add(Not(opposite) if opposite else State(name))
 
@@ -614,16 +616,16 @@ class _Reader:
         rf"|{_MOVES}(?:around (?!the )|about )?|(?P<other>(?:(?=\w+ing )|{_AFTER_SUBJECT})"
         rf"(?!cross|that |which |who |not |to |and |then |never ){GOING}) "
     )
-    def _motion(self, draft: Draft, said: re.Match[str]) -> bool | None:
-        if said["other"] in NAMING and not draft.has_noun:
+    def _motion(self, draft: Draft, match: re.Match[str]) -> bool | None:
+        if match["other"] in NAMING and not draft.has_noun:
             return False
-        if said["other"]:
+        if match["other"]:
             self.doubt(
-                said.start(),
+                match.start(),
                 'for "moving"',
                 is_usual=bool(self.sees(f"{_WAY}|{_GRADE}(?:fast|slow) ")),
             )
-        way = "down" if said["down"] else "up" if said["up"] else ""
+        way = "down" if match["down"] else "up" if match["up"] else ""
         draft.add(State(f"moving {way}".strip()), is_open=not way)
         draft.verb = "moving"
         return None
@@ -642,18 +644,18 @@ class _Reader:
         rf"(?!{_PART} )|from (?:the )?(?P<origin>left|right|top|bottom) "
         r"|(?P<axis>horizontally|sideways|vertically|diagonally) "
     )
-    def _direction(self, draft: Draft, said: re.Match[str]) -> bool | None:
-        is_before_verb = said["way"] and self.sees("moving ") and not draft.is_past_noun
+    def _direction(self, draft: Draft, match: re.Match[str]) -> bool | None:
+        is_before_verb = match["way"] and self.sees("moving ") and not draft.is_past_noun
         if draft.verb != "moving" and not (
-            is_before_verb and re.match(r"\w+ward|up|down", said[0])
+            is_before_verb and re.match(r"\w+ward|up|down", match[0])
         ):
             return False
-        self.complement(draft, said.start())
-        if said["axis"]:
-            draft.add(State(f"moving {said['axis'].replace('sideways', 'horizontally')}"))
+        self.complement(draft, match.start())
+        if match["axis"]:
+            draft.add(State(f"moving {match['axis'].replace('sideways', 'horizontally')}"))
             return None
         opposite = {"left": "right", "right": "left", "top": "down", "bottom": "up"}
-        ways = (said["to"] or said["way"] or opposite[said["origin"]]).split()
+        ways = (match["to"] or match["way"] or opposite[match["origin"]]).split()
         names = [_HEADINGS.get(way, way) for way in ways]
         first, *more = (State(f"moving {name}") for name in names if name in SIDES)
         draft.add(Both(first, more[0]) if more else first)
@@ -663,11 +665,11 @@ class _Reader:
         rf"(?P<approaching>approach(?:es|ing)? |{_BECOMES}more near to )"
         r"|(?P<towards>(?:towards|more near to|to(?= the middle )) )|(?:more far )?away from "
     )
-    def _approach(self, draft: Draft, said: re.Match[str]) -> bool | None:
-        if draft.verb != "moving" and not said["approaching"]:
+    def _approach(self, draft: Draft, match: re.Match[str]) -> bool | None:
+        if draft.verb != "moving" and not match["approaching"]:
             return False
-        self.complement(draft, said.start())
-        name = "approaching" if said.lastgroup else "leaving"
+        self.complement(draft, match.start())
+        name = "approaching" if match.lastgroup else "leaving"
         draft.add(Relation(name, (self.target(draft),)))
         draft.verb = ""
         return None
@@ -677,9 +679,9 @@ class _Reader:
         r"(?:distance |way |amount )?|(?<=most )|(?<=least )|(?<=more )|(?<=less ))"
         rf"(?!{_ADJECTIVE} |{SIDE} (?!$)|near )"
     )
-    def _pace(self, draft: Draft, said: re.Match[str]) -> bool | None:
-        pace, verb = said["pace"], draft.verb
-        is_adjective = not draft.is_past_noun and not said[0].endswith("ing ")
+    def _pace(self, draft: Draft, match: re.Match[str]) -> bool | None:
+        pace, verb = match["pace"], draft.verb
+        is_adjective = not draft.is_past_noun and not match[0].endswith("ing ")
         if not verb or is_adjective:  # "the moving large cell"
             return False
         sign = -1 if pace in ("slow", "short", "small") else 1
@@ -687,17 +689,17 @@ class _Reader:
             order = Order("speed" if pace in ("fast", "slow") else "travel", sign)
         else:
             order = Order("growth", sign if verb == "growing" else -sign)
-        is_least = said["grade"] in ("least ", "less ") or (verb == "moving" and pace == "short")
+        is_least = match["grade"] in ("least ", "less ") or (verb == "moving" and pace == "short")
         if draft.was_denied or (verb == "moving" and is_least):
-            self.complement(draft, said.start())
-        self.graded(draft, order, said)
+            self.complement(draft, match.start())
+        self.graded(draft, order, match)
         return None
 
     # Rows, columns and parts of the frame.
 
     @_rule(r"(?:(?:in|of|from|for) (?:each|every)|per) (row|column) ")
-    def _per_line(self, draft: Draft, said: re.Match[str]) -> None:
-        draft.per = said[1]
+    def _per_line(self, draft: Draft, match: re.Match[str]) -> None:
+        draft.per = match[1]
 
     @_rule(
         rf"{_AT}(?:(?P<rows>(?:(?:(?:most )?(?:top|bottom|middle) |{_NTH}|\d+ (?=.*rows ))"
@@ -708,17 +710,17 @@ class _Reader:
         r"(?P<number>(?:\d+|one) (?:(?:(?:and|or|,) )+\d+ )*)))"
         r"(?:from the (?P<side>left|right|top|bottom) )?"
     )
-    def _line(self, draft: Draft, said: re.Match[str]) -> None:
-        name = said["name"] or ("row" if said["rows"] else "column")
-        numbers = re.sub(r"(\d) ", r"\1th ", (said["number"] or "1 and -1 ").replace("one", "1"))
-        named = said["rows"] or said["columns"] or numbers
+    def _line(self, draft: Draft, match: re.Match[str]) -> None:
+        name = match["name"] or ("row" if match["rows"] else "column")
+        numbers = re.sub(r"(\d) ", r"\1th ", (match["number"] or "1 and -1 ").replace("one", "1"))
+        named = match["rows"] or match["columns"] or numbers
         ranks = [-SIDES[word][1] for word in named.split() if word in SIDES]
         ranks += [int(n) for n in re.findall(r"(-?\d+)th", named)] + [0] * ("middle" in named)
         if (count := re.search(r"\b(\d{1,4}) ", named)) and ranks in ([1], [-1]):
             ranks = [ranks[0] * n for n in range(1, int(count[1]) + 1)]
         elif count or (len(ranks) > 1 and not re.search("and|or|,", named)):
-            self.skip(said.start())
-        axis, sign = SIDES.get(said["side"], ("", -1))
+            self.skip(match.start())
+        axis, sign = SIDES.get(match["side"], ("", -1))
         if axis and (axis == "y") != (name == "row"):  # "the second in the top row from the right"
             self.at, sign = self.text.rindex("from", 0, self.at), -1
         draft.add(Line(name, tuple(-sign * rank for rank in ranks)))
@@ -728,16 +730,16 @@ class _Reader:
         rf"(?:starting )?(?:from (?:the )?(?:far |very )?(?P<spot>{_SPOT})(?:side |edge |corner )?"
         rf"(?!{_PART} )(?:to (?:the )?{SIDE} )?|(?P<first>{SIDE}) to {SIDE} )"
     )
-    def _counted_from(self, draft: Draft, said: re.Match[str]) -> bool | None:
+    def _counted_from(self, draft: Draft, match: re.Match[str]) -> bool | None:
         pick = draft.picks[-1]
         if pick.order:
-            self.doubt(said.start(), "for a place, since another order comes first")
-        elif not (pick.ranks or pick.count) and "to" in said[0].split():  # nothing is counted
-            self.skip(said.start())
+            self.doubt(match.start(), "for a place, since another order comes first")
+        elif not (pick.ranks or pick.count) and "to" in match[0].split():  # nothing is counted
+            self.skip(match.start())
             return None
         if pick.order or not (pick.ranks or pick.count):
             return False
-        pick.order, draft.joint = _nearest(_spot(said["spot"] or said["first"])), ""
+        pick.order, draft.joint = _nearest(_spot(match["spot"] or match["first"])), ""
         return None
 
     @_rule(
@@ -747,49 +749,49 @@ class _Reader:
         r"|(?P<top>above|over|on top of) |(?:below|under|beneath|underneath) )"
         r"(?=\S)(?!average |median |\d+ (?:pixels?|px) )"
     )
-    def _beside(self, draft: Draft, said: re.Match[str]) -> bool | None:
-        if said["side"] and not (said["at"] or draft.is_past_noun):  # "the left of the two"
+    def _beside(self, draft: Draft, match: re.Match[str]) -> bool | None:
+        if match["side"] and not (match["at"] or draft.is_past_noun):  # "the left of the two"
             return False
-        side = said["side"] or ("top" if said["top"] else "bottom")
+        side = match["side"] or ("top" if match["top"] else "bottom")
         order, other = Order(*SIDES[side]), self.target(draft)
         draft.verb, draft.is_past_noun = "", True
         if isinstance(other, Spot):
             is_middle = getattr(other, order.measure) == 0.5
             draft.add(_region(_spot(side), 1 / 2))
             if not is_middle:
-                self.doubt(said.start(), f"for the {side} half")
-        elif said["top"] in ("over", "on top of"):
+                self.doubt(match.start(), f"for the {side} half")
+        elif match["top"] in ("over", "on top of"):
             draft.add(Relation("touching", (other,)))
-            self.doubt(said.start(), 'for "crossing"; say "above" for a place')
+            self.doubt(match.start(), 'for "crossing"; say "above" for a place')
         else:
             draft.add(Comparison(order, other))
-            if said["just"] and draft.several and not draft.was_denied:
-                draft.add(Relation(f"in the {'row' if said['side'] else 'column'} of", (other,)))
+            if match["just"] and draft.several and not draft.was_denied:
+                draft.add(Relation(f"in the {'row' if match['side'] else 'column'} of", (other,)))
         return None
 
     @_rule(
         rf"(?:the )?(?P<grade>most |more )(?:far )?(?:(?:to|towards|on|at) )?(?:the )?"
         rf"(?P<spot>{_SPOT}|up |down )(?:up |down |side )?(?!{_PART} |{any_of(_QUANTITIES)} )"
     )
-    def _furthest(self, draft: Draft, said: re.Match[str]) -> None:
-        spot = _spot(said["spot"])
+    def _furthest(self, draft: Draft, match: re.Match[str]) -> None:
+        spot = _spot(match["spot"])
         order = Order("middle", -1) if spot == Spot(0.5, 0.5) else _nearest(spot)
-        self.graded(draft, order, said, _region(spot, 1 / 2, True))
+        self.graded(draft, order, match, _region(spot, 1 / 2, True))
 
     @_rule(rf"{_AT}(?P<spot>{_SPOT})(?P<grade>most )(?!{_ADJECTIVE} |far |near )")
-    def _most(self, draft: Draft, said: re.Match[str]) -> None:
-        self._furthest(draft, said)
+    def _most(self, draft: Draft, match: re.Match[str]) -> None:
+        self._furthest(draft, match)
 
     @_rule(
         rf"(?!(?:the )?{any_of(_QUANTITIES)} ){_GRADE}"
         r"(?:(?P<word>large|small|top|bottom|fast|slow|long|short) )?"
         rf"(?P<quantity>{any_of(_QUANTITIES)}) (?<!top area )(?<!bottom area )"
     )
-    def _quantity(self, draft: Draft, said: re.Match[str]) -> bool | None:
+    def _quantity(self, draft: Draft, match: re.Match[str]) -> bool | None:
         if not draft.is_past_noun:
             return False
-        sign = -1 if said["word"] in ("small", "bottom", "slow", "short") else 1
-        self.graded(draft, Order(_QUANTITIES[said["quantity"]], sign), said)
+        sign = -1 if match["word"] in ("small", "bottom", "slow", "short") else 1
+        self.graded(draft, Order(_QUANTITIES[match["quantity"]], sign), match)
         return None
 
     @_rule(
@@ -798,36 +800,36 @@ class _Reader:
         rf"(?P<spot>{_SPOT})(?P<n>[23] (?=thirds |quarters ))?(?:(?P<part>{_PART}) "
         rf"|(?=(?:and|or) (?:the )?{_SPOT}(?P<shared>{_PART}) ))?(?P<frame>of {_FRAME})?"
     )
-    def _place(self, draft: Draft, said: re.Match[str]) -> None:
-        spot, part = _spot(said["spot"]), said["part"] or said["shared"] or ""
+    def _place(self, draft: Draft, match: re.Match[str]) -> None:
+        spot, part = _spot(match["spot"]), match["part"] or match["shared"] or ""
         is_centre, is_point = spot == Spot(0.5, 0.5), None not in (spot.x, spot.y)
         draft.verb = ""
         if part in _SHARES:
             share = 1 / 2 if is_point and part.startswith("qua") else _SHARES[part]
-            draft.add(_region(Spot(0.5) if is_centre else spot, share * int(said["n"] or 1)))
+            draft.add(_region(Spot(0.5) if is_centre else spot, share * int(match["n"] or 1)))
             if is_centre:
-                self.doubt(said.start(), "across the frame's width")
+                self.doubt(match.start(), "across the frame's width")
         elif part == "corners":  # "the top corners"
             draft.add(Both(_region(spot, 1 / 2), State("in a corner")))
         else:
-            order = Order("middle", -1) if is_centre and not said["frame"] else _nearest(spot)
-            is_narrow = said["far"] or part in ("edge", "corner", "end")
+            order = Order("middle", -1) if is_centre and not match["frame"] else _nearest(spot)
+            is_narrow = match["far"] or part in ("edge", "corner", "end")
             draft.add(_region(spot, 1 / 3 if is_narrow else 1 / 2, True), order)
 
     @_rule(rf"{_AT}(?:(?:each|every|any|all|a|the) )*(?:4 )?corners? ")
-    def _corner(self, draft: Draft, said: re.Match[str]) -> None:
+    def _corner(self, draft: Draft, match: re.Match[str]) -> None:
         draft.add(State("in a corner"))
-        draft.several = True if re.search("each|every|corners", said[0]) else draft.several
+        draft.several = True if re.search("each|every|corners", match[0]) else draft.several
 
     @_rule(r"(?:on|along|in) the (?:main )?diagonal ")
-    def _diagonal(self, draft: Draft, said: re.Match[str]) -> None:
+    def _diagonal(self, draft: Draft, match: re.Match[str]) -> None:
         draft.add(State("on the diagonal"))
-        self.doubt(said.start(), "from the top left to the bottom right")
+        self.doubt(match.start(), "from the top left to the bottom right")
 
     @_rule(rf"{_GRADE}(?:outer|peripheral) |(?:on|at|along|around) (?:the|an) (?:edge|outside) ")
-    def _outer(self, draft: Draft, said: re.Match[str]) -> None:
-        is_far = said["grade"] == "most "
-        self.graded(draft, _nearest(Spot(0.5, 0.5), 1) if is_far else _nearest(Spot()), said)
+    def _outer(self, draft: Draft, match: re.Match[str]) -> None:
+        is_far = match["grade"] == "most "
+        self.graded(draft, _nearest(Spot(0.5, 0.5), 1) if is_far else _nearest(Spot()), match)
 
     # Other objects.
 
@@ -836,32 +838,32 @@ class _Reader:
         r"|(?:next to|by|beside|adjacent to|neighbou?ring|surrounding|around|(?P<away>away from)) "
         rf"(?={_DET})|neighbou?r(?P<s>s)? (?:of|to) )"
     )
-    def _near(self, draft: Draft, said: re.Match[str]) -> None:
-        sign = 1 if said["word"] == "far" or said["away"] else -1
-        draft.several = True if said["s"] else draft.several
+    def _near(self, draft: Draft, match: re.Match[str]) -> None:
+        sign = 1 if match["word"] == "far" or match["away"] else -1
+        draft.several = True if match["s"] else draft.several
         if found := self.take("neighbou?r(s)? of "):
             draft.several = bool(found[1])
         if self.take("(?:a|any|the) corners? "):
             order = Order("corner", sign)
         elif self.take("the (?:camera|viewer) |us |me ") or not (
-            self.sees(f"{_DET}|{SIDE} |edge |one another ") or said[0].endswith(("to ", "from "))
+            self.sees(f"{_DET}|{SIDE} |edge |one another ") or match[0].endswith(("to ", "from "))
         ):
             order = Order("size", -sign)
-            self.doubt(said.start(), f'for "{order}", since depth is not known')
+            self.doubt(match.start(), f'for "{order}", since depth is not known')
         else:
             order, draft.is_past_noun = _nearest(self.target(draft), sign), True
         draft.verb = ""
-        self.graded(draft, order, said)
+        self.graded(draft, order, match)
 
     @_rule(r"(?:in|at) (?:the )?(?:(front|foreground)|back|background|rear) |front ")
-    def _depth(self, draft: Draft, said: re.Match[str]) -> None:
-        order = Order("size", 1 if "f" in said[0] else -1)
+    def _depth(self, draft: Draft, match: re.Match[str]) -> None:
+        order = Order("size", 1 if "f" in match[0] else -1)
         draft.add(Degree(order), order)
-        self.doubt(said.start(), f'for "{order}", since depth is not known')
+        self.doubt(match.start(), f'for "{order}", since depth is not known')
 
     @_rule(rf"{_GRADE}(?:isolated|lonely) ")
-    def _isolated(self, draft: Draft, said: re.Match[str]) -> None:
-        self.graded(draft, _nearest(Phrase(several=True), 1), said)
+    def _isolated(self, draft: Draft, match: re.Match[str]) -> None:
+        self.graded(draft, _nearest(Phrase(several=True), 1), match)
 
     @_rule(
         r"(?P<touching>(?:touch|overlap|intersect)(?:s|es|ed|p?ing)?(?: with)?|cross"
@@ -870,17 +872,17 @@ class _Reader:
         rf"|(?:(?P<inside>inside|within)|outside)(?: of)? (?={_DET})"
         r"|(?:in|on) the same (?P<line>row|column) as "
     )
-    def _relation(self, draft: Draft, said: re.Match[str]) -> None:
-        is_mutual = said["touching"] and not self.sees(f"{_DET}|one another |others? ")
+    def _relation(self, draft: Draft, match: re.Match[str]) -> None:
+        is_mutual = match["touching"] and not self.sees(f"{_DET}|one another |others? ")
         other = Phrase(several=True) if is_mutual else self.target(draft)
-        name = f"in the {said['line']} of" if said["line"] else said.lastgroup
-        if said["line"]:
-            self.doubt(said.start(), "without the landmark itself", is_usual=True)
+        name = f"in the {match['line']} of" if match["line"] else match.lastgroup
+        if match["line"]:
+            self.doubt(match.start(), "without the landmark itself", is_usual=True)
         draft.add(Relation(name, (other,)) if name else Not(Relation("inside", (other,))))
         draft.verb = ""
 
     @_rule(r"(?:in )?between ")
-    def _between(self, draft: Draft, said: re.Match[str]) -> None:
+    def _between(self, draft: Draft, match: re.Match[str]) -> None:
         ends = [self.draft("landmark")]
         if self.take("and "):
             ends.append(self.draft("landmark"))
@@ -889,12 +891,12 @@ class _Reader:
         draft.add(Relation("between", tuple(p for one in ends for p in one.phrases(self.doubts))))
 
     @_rule(rf"(?:(?:out )?of|(?:from )?among(?:st)?) (?={_DET}|\d+ )")
-    def _among(self, draft: Draft, said: re.Match[str]) -> None:
+    def _among(self, draft: Draft, match: re.Match[str]) -> None:
         whole, *others = self.draft("among").phrases(self.doubts)
         if whole.kind and not whole.several and draft.is_specific:  # "the top of the cell"
-            self.doubt(said.start(), "for whole objects")
+            self.doubt(match.start(), "for whole objects")
         if others or (draft.kind and whole.kind not in ("", draft.kind)):
-            self.skip(said.start())
+            self.skip(match.start())
             return
         if not (draft.is_specific or draft.has_noun or draft.picks != [Pick()]):
             draft.several = draft.several or whole.several
@@ -909,31 +911,31 @@ class _Reader:
     # Sizes, shapes and comparisons.
 
     @_rule(rf"(?:(?:of|with) )?the same ({any_of(_QUANTITIES)}) as ")
-    def _same(self, draft: Draft, said: re.Match[str]) -> None:
-        measure = "y" if said[1] == "height" else _QUANTITIES[said[1]]
+    def _same(self, draft: Draft, match: re.Match[str]) -> None:
+        measure = "y" if match[1] == "height" else _QUANTITIES[match[1]]
         draft.add(Comparison(Order(measure, 0), self.landmark(draft)))
 
     @_rule(rf"(above|below) (average|median) (?:in )?(?:({any_of(_QUANTITIES)}|sized) )?")
-    def _above_average(self, draft: Draft, said: re.Match[str]) -> None:
-        order = Order(_QUANTITIES.get(said[3], "size"), 1 if said[1] == "above" else -1)
-        draft.add(Comparison(order, said[2].replace("average", "mean")))
+    def _above_average(self, draft: Draft, match: re.Match[str]) -> None:
+        order = Order(_QUANTITIES.get(match[3], "size"), 1 if match[1] == "above" else -1)
+        draft.add(Comparison(order, match[2].replace("average", "mean")))
 
     @_rule(r"(?:medium|(?:average|(median)) (?=size))\s?(?:sized? )?(?<= )")
-    def _medium(self, draft: Draft, said: re.Match[str]) -> None:
-        if said[1]:
+    def _medium(self, draft: Draft, match: re.Match[str]) -> None:
+        if match[1]:
             draft.picks[-1] = Pick(Order("size"), (0,))
         else:
             draft.add(Degree(Order("size", 0)))
 
     @_rule(rf"{_GRADE}(?P<word>{_ADJECTIVE}) ")
-    def _adjective(self, draft: Draft, said: re.Match[str]) -> None:
-        measure, sign, _ = ADJECTIVES[said["word"]]
+    def _adjective(self, draft: Draft, match: re.Match[str]) -> None:
+        measure, sign, _ = ADJECTIVES[match["word"]]
         shape = State("round") if sign > 0 else Not(State("round"))
-        is_shape = measure == "roundness" and not said["grade"]
-        self.graded(draft, Order(measure, sign), said, shape if is_shape else None)
+        is_shape = measure == "roundness" and not match["grade"]
+        self.graded(draft, Order(measure, sign), match, shape if is_shape else None)
 
     @_rule(r"than (?!to )")
-    def _than(self, draft: Draft, said: re.Match[str]) -> bool | None:
+    def _than(self, draft: Draft, match: re.Match[str]) -> bool | None:
         order = draft.clauses[-1].order if draft.clauses else None
         if draft.clauses and isinstance(last := draft.clauses[-1].condition, Not):
             order = last.condition.order if isinstance(last.condition, Degree) else None
@@ -960,15 +962,15 @@ class _Reader:
         rf"|(?P<rank>{_NTH})"
         r"|(?:number )?(?P<number>\d{1,4}) (?=from )"
     )
-    def _ordinal(self, draft: Draft, said: re.Match[str]) -> bool | None:
-        if said["number"] and not (draft.kind or said[0].startswith("number")):
+    def _ordinal(self, draft: Draft, match: re.Match[str]) -> bool | None:
+        if match["number"] and not (draft.kind or match[0].startswith("number")):
             return False
-        if said["first"]:
-            ranks = tuple(range(int(said["first"]), int(said["last"]) + 1))
-        elif rank := said["rank"] or said["number"]:
+        if match["first"]:
+            ranks = tuple(range(int(match["first"]), int(match["last"]) + 1))
+        elif rank := match["rank"] or match["number"]:
             ranks = (int(rank.removesuffix("th ")),)
         else:
-            ranks = (-int(said["back"] or 2),)
+            ranks = (-int(match["back"] or 2),)
         if not ranks or 0 in ranks or draft.denies:
             return False
         draft.pick.ranks += ranks
@@ -976,11 +978,11 @@ class _Reader:
         return None
 
     @_rule(r"(\d{1,6}|both|pair of) |(?<!\S )one (?=\S)(?!that |in |on )|(?<=but )one $")
-    def _count(self, draft: Draft, said: re.Match[str]) -> bool | None:
-        if said[1] == "both" and (draft.has_noun or self.sees(r".*\band (?:the|most) ")):
+    def _count(self, draft: Draft, match: re.Match[str]) -> bool | None:
+        if match[1] == "both" and (draft.has_noun or self.sees(r".*\band (?:the|most) ")):
             return None
-        count = int(said[1]) if (said[1] or "").isdigit() else 2 if said[1] else 1
-        before = self.text[: said.start()].split()[-1:]
+        count = int(match[1]) if (match[1] or "").isdigit() else 2 if match[1] else 1
+        before = self.text[: match.start()].split()[-1:]
         is_label = draft.kind and not (draft.joint or before == ["the"] or draft.picks[-1].ranks)
         if is_label or before == ["at"] or self.sees(f"of (?!{_DET}|them )"):  # "the bag at 4"
             return False
@@ -994,31 +996,31 @@ class _Reader:
         r"|(?P<people>every(?:one|body)) "
         r"|(?P<many>ones|objects|things|items|those|these|them) |(?:one|object|thing|item) "
     )
-    def _pronoun(self, draft: Draft, said: re.Match[str]) -> None:
-        if said["every"] and self.sees(r"(?:\S+ )+(?:most|least) ") and said[0].startswith("wh"):
+    def _pronoun(self, draft: Draft, match: re.Match[str]) -> None:
+        if match["every"] and self.sees(r"(?:\S+ )+(?:most|least) ") and match[0].startswith("wh"):
             return  # "whichever cell is the largest" is one
-        draft.is_every |= bool(said["every"] or said["people"])
-        draft.kind = draft.kind or "person" * bool(said["people"])
-        draft.several = bool(draft.several or said.lastgroup)
-        if not said["every"] and not (
-            said[0] in ("those ", "these ") and self._run(self.at, draft)
+        draft.is_every |= bool(match["every"] or match["people"])
+        draft.kind = draft.kind or "person" * bool(match["people"])
+        draft.several = bool(draft.several or match.lastgroup)
+        if not match["every"] and not (
+            match[0] in ("those ", "these ") and self._run(self.at, draft)
         ):
             draft.has_noun = draft.is_past_noun = True
             draft.verb, draft.last_words = "", []
 
     @_rule(r"(?:that|which|who|whose) (?:(?=(\S+) ))?|(?=(is|are) )\S+ ")
-    def _relative(self, draft: Draft, said: re.Match[str]) -> None:
-        if said.start() == draft.start:  # "that cell"
+    def _relative(self, draft: Draft, match: re.Match[str]) -> None:
+        if match.start() == draft.start:  # "that cell"
             return
-        verb = said[1] or said[2]
+        verb = match[1] or match[2]
         draft.has_noun = draft.is_past_noun = True
         if verb in _PLURAL and not (draft.picks[0].order or draft.picks[0].ranks):
             draft.several = True
         elif (
-            said[2] == "is" and not draft.is_every and self.sees("(?:the )?(?:most|least|\\d+th) ")
+            match[2] == "is" and not draft.is_every and self.sees("(?:the )?(?:most|least|\\d+th) ")
         ):
             draft.several = False  # "which of the cells is the largest"
 
     @_rule(rf"{any_of(PORTIONS - {'half'})}(?:e?s)? of ")
-    def _portion(self, draft: Draft, said: re.Match[str]) -> None:
-        draft.describe(self.typed(said.start())[:1])
+    def _portion(self, draft: Draft, match: re.Match[str]) -> None:
+        draft.describe(self.typed(match.start())[:1])

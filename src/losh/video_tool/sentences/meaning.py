@@ -200,8 +200,8 @@ class Phrase:
     @property
     def geometry(self) -> tuple[object, ...]:
         """All that positions, sizes and tracks decide; empty for "both red wires"."""
-        said = self.order, self.ranks, self.conditions, self.exceptions, self.among, self.per
-        return (*said, self.count, self.when) if any(said) else ()
+        parts = self.order, self.ranks, self.conditions, self.exceptions, self.among, self.per
+        return (*parts, self.count, self.when) if any(parts) else ()
 
     @property
     def least_objects(self) -> int:
@@ -214,7 +214,7 @@ class Phrase:
 
     def __str__(self) -> str:
         number = str(self.count) if self.count else "all" if self.several else "one"
-        said = {
+        parts = {
             "kind": self.kind,
             "words": ", ".join([*self.words, *(f"not {word}" for word in self.denied)]),
             "among": self.among and f"({self.among})",
@@ -225,7 +225,7 @@ class Phrase:
             "per": self.per,
             "at the": self.when,
         }
-        return "; ".join(f"{name}: {value}" for name, value in said.items() if value)
+        return "; ".join(f"{name}: {value}" for name, value in parts.items() if value)
 
 
 IGNORED, UNRESTRICTED = "is ignored", "as no restriction"

@@ -17,7 +17,7 @@ MIN_AREA = 0.1
 
 def choose(
     sentence: str,
-    said: Description,
+    description: Description,
     objects: Sequence[Candidate],
     chooser: Chooser,
     key_frames: Callable[[], KeyFrames],
@@ -30,8 +30,8 @@ def choose(
     if not objects:
         return Ranking(sentence, [], fits=False)
     frames = key_frames()
-    large, fragments = _with_regions(objects, said.kind, frames)
-    ranking = chooser.choose((sentence, said.phrase), large, frames)
+    large, fragments = _with_regions(objects, description.kind, frames)
+    ranking = chooser.choose((sentence, description.phrase), large, frames)
     return replace(ranking, options=[*ranking.options, *fragments])
 
 

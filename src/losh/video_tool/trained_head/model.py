@@ -246,7 +246,7 @@ class HeadWithFallback(LoshSam2):
                 self._note_components(sentence, request, whole)
             elif self.chooser or any(request.parts[x].needs_chooser for x in request.read.phrases):
                 chooser = self.chooser or self.own_chooser
-                ranking = choose(sentence, request.said, own, chooser, key_frames)
+                ranking = choose(sentence, request.description, own, chooser, key_frames)
             else:
                 found = {one: objects_of(request.parts[one]) for one in request.read.phrases}
                 ranking, untested = self._selected(sentence, found, partial(choice, request))
@@ -269,8 +269,9 @@ class HeadWithFallback(LoshSam2):
 
     def _note_components(self, sentence: str, request: Request, whole: Candidate) -> None:
         """Say if one object of a kind that comes in numbers is masked as several."""
-        subject = self.subjects.get(request.said.kind)
-        is_one = subject and subject.several and not (request.said.several or request.said.where)
+        asked = request.description
+        subject = self.subjects.get(asked.kind)
+        is_one = subject and subject.several and not (asked.several or asked.where)
         if is_one and (count := _pieces(whole)) > 1:
             self._note(
                 f'"{sentence}": {count} separate pieces are taken for one object. To choose among '

@@ -62,8 +62,8 @@ def has_threshold(sentence: str, words: Collection[str]) -> bool:
 
 
 def _is_denied(sentence: str, words: Collection[str]) -> bool:
-    said = tagged(sentence)
-    return any(said[i].lower in words for one in denials(said) for i in one.span)
+    tokens = tagged(sentence)
+    return any(tokens[i].lower in words for one in denials(tokens) for i in one.span)
 
 
 def _only_comments(sentence: str, words: Collection[str]) -> bool:

@@ -39,7 +39,7 @@ class MaskQuery:
 class Request:
     """How a sentence is answered."""
 
-    said: Description
+    description: Description
     query: MaskQuery
     is_whole: bool
     """Whether the query's whole mask is the one answer. Else it is split, and geometry decides."""
@@ -133,17 +133,17 @@ class Vocabulary:
     def _taught(self, sentence: str, names: Sequence[str]) -> Request | None:
         """Return the request for a sentence that the head has learnt whole, with its place."""
         name = names[0]
-        subject, said = self.subjects[name], describe(sentence, self.kinds[name])
+        subject, description = self.subjects[name], describe(sentence, self.kinds[name])
         same = [
             pair
             for pair, one in zip(subject.sentences, self.taught[name], strict=True)
-            if (said.where and one.meaning == said.meaning)
+            if (description.where and one.meaning == description.meaning)
             or (pair[0] == sentence and subject.whole is None)
         ]
         if len(names) > 1 or not same:
             return None
         same.sort(key=lambda pair: pair[0] != sentence)
-        return Request(said, MaskQuery((same[0],)), True, self._like(name))
+        return Request(description, MaskQuery((same[0],)), True, self._like(name))
 
     def _like(self, name: str) -> MaskQuery | None:
         subject, bare = self.subjects[name], Description(self.kinds[name], ())
@@ -152,17 +152,17 @@ class Vocabulary:
 
     def _request(self, phrase: Phrase, name: str) -> Request:
         subject, taught, like = self.subjects[name], self.taught[name], self._like(name)
-        said = described([phrase], self.kinds[name])
-        indices = phrases_for(said, taught)
+        description = described([phrase], self.kinds[name])
+        indices = phrases_for(description, taught)
         own = MaskQuery(*(tuple(subject.sentences[i] for i in some) for some in indices))
-        unknown = unseen(said, [taught[i] for some in indices for i in some])
-        request = Request(said, own, False, like if like != own else None, unknown)
-        if said.where or phrase.count or request.needs_chooser:
+        unknown = unseen(description, [taught[i] for some in indices for i in some])
+        request = Request(description, own, False, like if like != own else None, unknown)
+        if description.where or phrase.count or request.needs_chooser:
             return request
         if not subject.several:
             return replace(request, is_whole=True)
         was_whole = all(long in (subject.whole or ()) for long, _ in own.shown)
-        return replace(request, is_whole=was_whole and not said.several)
+        return replace(request, is_whole=was_whole and not description.several)
 
 
 def _joined(requests: Sequence[Request]) -> Request:
@@ -173,4 +173,4 @@ def _joined(requests: Sequence[Request]) -> Request:
     excluded = tuple(dict.fromkeys(pair for one in requests for pair in one.query.excluded))
     unknown = tuple(w for w in requests[0].unknown if all(w in one.unknown for one in requests))
     is_whole = all(one.is_whole for one in requests) and not excluded
-    return Request(requests[0].said, MaskQuery(shown, excluded), is_whole, None, unknown)
+    return Request(requests[0].description, MaskQuery(shown, excluded), is_whole, None, unknown)

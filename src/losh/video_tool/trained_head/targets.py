@@ -91,8 +91,12 @@ class _Row:
     """A sentence about a video."""
 
     text: str
-    said: Description
+    description: Description
     objects: Ids
+
+    @property
+    def kind(self) -> str:
+        return self.description.kind
 
 
 @dataclass(frozen=True)
@@ -101,17 +105,17 @@ class _Clip:
     objects: Ids
 
     def named(self, kind: str | None = None) -> Ids:
-        return Ids().union(*(r.objects for r in self.rows if kind in (None, r.said.kind)))
+        return Ids().union(*(r.objects for r in self.rows if kind in (None, r.kind)))
 
-    def fitting(self, said: Description) -> Ids:
+    def fitting(self, phrase: Description) -> Ids:
         """Return the objects that a phrase is known to describe."""
-        rows = (r for r in self.rows if r.said.kind == said.kind and said.words <= r.said.words)
-        return Ids().union(*(row.objects for row in rows))
+        rows = (r for r in self.rows if r.kind == phrase.kind)
+        return Ids().union(*(r.objects for r in rows if phrase.words <= r.description.words))
 
-    def settles(self, said: Description) -> bool:
+    def settles(self, description: Description) -> bool:
         """Whether a sentence names all that a phrase describes."""
-        bare = (row.said for row in self.rows if not row.said.where)
-        return any((one.kind, one.words) == (said.kind, said.words) for one in bare)
+        bare = (row.description for row in self.rows if not row.description.where)
+        return any((one.kind, one.words) == (description.kind, description.words) for one in bare)
 
 
 class TrainingTargets:
@@ -137,6 +141,7 @@ class TrainingTargets:
                 self.clips[dataset, video] = _Clip([], objects)
             named = Ids(unions.get(instance, [instance])) - {NOTHING}
             self.clips[dataset, video].rows.append(_Row(text, describe(text, kinds[text]), named))
+        self.rows = [row for clip in self.clips.values() for row in clip.rows]
         self.texts: dict[tuple[object, ...], str] = {}
         self.by_clip = {key: dict(self._targets(clip)) for key, clip in self.clips.items()}
 
@@ -154,7 +159,7 @@ class TrainingTargets:
                 (text, f"the {kind}"): target
                 for (text, kind), target in self.by_clip[first.dataset, first.video].items()
             }
-            if lacking := sorted(p for p in every if all(r.said.kind != p[1] for r in clip.rows)):
+            if lacking := sorted(p for p in every if all(r.kind != p[1] for r in clip.rows)):
                 text, kind = rng.choice(lacking)
                 targets[text, f"the {kind}"] = PhraseTarget(
                     Ids(), elsewhere=0, full_weight=clip.named()
@@ -175,18 +180,18 @@ class TrainingTargets:
             t, clip = one.window[one.annotated[0]], self.clips[one.dataset, one.video]
             seen = self.stores[one.dataset].videos[one.video]["instances"][str(t)]
             for row in (row for row in clip.rows if row.objects & {*seen}):
-                frames[row.said.kind].add((one.dataset, one.video, t))
+                frames[row.kind].add((one.dataset, one.video, t))
         return {kind: self._subject(kind, len(frames[kind])) for kind in sorted(frames)}
 
     def _subject(self, kind: str, frames: int) -> Subject:
         taught = {text for own in self.by_clip.values() for text, of in own if of == kind}
-        rows = [row for clip in self.clips.values() for row in clip.rows if row.said.kind == kind]
-        of_one = [row.said for row in rows if len(row.objects) == 1 and not row.said.where]
-        of_many = {self._text(r.said) for r in rows if r.said.several and len(r.objects) > 1}
+        rows = [(row.description, len(row.objects)) for row in self.rows if row.kind == kind]
+        of_one = [one for one, count in rows if count == 1 and not one.where]
+        of_many = {self._text(one) for one, count in rows if one.several and count > 1}
         # "All the cells" names one object in a picture with one cell.
         whole = {self._text(x) for x in of_one if not (x.several and self._text(x) in of_many)}
         several = any(len(clip.named(kind)) > 1 for clip in self.clips.values())
-        several |= any(row.said.where for row in rows)
+        several |= any(one.where for one, _ in rows)
         sentences = [(text, f"the {kind}") for text in sorted(taught)]
         return Subject(sentences, frames, None, 0.0, False, whole=sorted(whole), several=several)
 
@@ -194,39 +199,36 @@ class TrainingTargets:
         """Yield what a video teaches, by the text that asks for it and its kind."""
         unnamed = clip.objects - clip.named()
         for row in clip.rows:
-            kind = Description(row.said.kind, ())
+            kind = Description(row.kind, ())
             # Only a user who outlines more than the sentences mean has outlined all.
             elsewhere = 1.0 if unnamed or clip.settles(kind) else LOW_WEIGHT
-            for said in kind, replace(row.said, where=()):
-                key, shown = (self._text(said), said.kind), clip.fitting(said)
-                if clip.settles(said):
+            for description in kind, replace(row.description, where=()):
+                key, shown = (self._text(description), description.kind), clip.fitting(description)
+                if clip.settles(description):
                     yield key, PhraseTarget(shown)
-                elif shown and not said.words and self._is_all(kind):
+                elif shown and not description.words and self._is_all(kind):
                     yield key, PhraseTarget(shown | unnamed, Ids(), elsewhere)
                 elif shown:
-                    yield (
-                        key,
-                        PhraseTarget(
-                            shown, clip.named(said.kind) | unnamed, elsewhere, clip.objects
-                        ),
-                    )
-            if row.said.where and not is_ranking(row.text) and self._are_few(row.said):
-                yield (self._text(row.said, row.text), kind.kind), PhraseTarget(row.objects)
+                    unsure = clip.named(row.kind) | unnamed
+                    yield key, PhraseTarget(shown, unsure, elsewhere, clip.objects)
+            placed = row.description
+            if placed.where and not is_ranking(row.text) and self._are_few(placed):
+                yield (self._text(placed, row.text), row.kind), PhraseTarget(row.objects)
 
-    def _are_few(self, said: Description) -> bool:
+    def _are_few(self, phrase: Description) -> bool:
         """Whether no clip has many such objects. Many places tell of those without masks."""
-        rows = (row.said for clip in self.clips.values() for row in clip.rows)
-        places = {one.where for one in rows if (one.kind, one.words) == (said.kind, said.words)}
-        counts = (len(clip.fitting(said)) for clip in self.clips.values())
+        rows = (row.description for row in self.rows if row.kind == phrase.kind)
+        places = {one.where for one in rows if one.words == phrase.words}
+        counts = (len(clip.fitting(phrase)) for clip in self.clips.values())
         return max(len(places - {()}), *counts) <= FEW
 
     def _is_all(self, kind: Description) -> bool:
         """Whether the labels hold only this kind: "all the cells" always names every object."""
-        telling = [clip for clip in self.clips.values() if clip.settles(kind)]
-        is_alone = all(row.said.kind == kind.kind for c in self.clips.values() for row in c.rows)
-        is_many = any(len(clip.objects) > 1 for clip in telling)
-        return is_alone and is_many and all(clip.fitting(kind) >= clip.objects for clip in telling)
+        settling = [clip for clip in self.clips.values() if clip.settles(kind)]
+        is_alone = all(row.kind == kind.kind for row in self.rows)
+        is_many = any(len(clip.objects) > 1 for clip in settling)
+        return is_alone and is_many and all(clip.fitting(kind) >= clip.objects for clip in settling)
 
-    def _text(self, said: Description, text: str = "") -> str:
+    def _text(self, description: Description, text: str = "") -> str:
         """Return the one text that asks for all sentences of this meaning."""
-        return self.texts.setdefault(said.meaning, text or said.phrase)
+        return self.texts.setdefault(description.meaning, text or description.phrase)

@@ -209,7 +209,7 @@ def synonym_of(
     return None
 
 
-def phrases_for(said: Description, taught: Sequence[Description]) -> tuple[list[int], list[int]]:
+def phrases_for(meant: Description, taught: Sequence[Description]) -> tuple[list[int], list[int]]:
     """Return the taught phrases whose masks together hold what is described, and those it denies.
 
     That is the phrase with the same own words. Else "the blue wire" is the dark blue one and the
@@ -217,7 +217,7 @@ def phrases_for(said: Description, taught: Sequence[Description]) -> tuple[list[
     Words that no phrase has do not count.
     """
     plain = {i: one for i, one in enumerate(taught) if not one.where} or dict(enumerate(taught))
-    if same := [i for i, one in plain.items() if one.words == said.words]:
+    if same := [i for i, one in plain.items() if one.words == meant.words]:
         return same, []
     bare = {i: one for i, one in plain.items() if not one.denied}
     has = {i: _single(one.own) for i, one in (bare or plain).items()}
@@ -238,17 +238,19 @@ def phrases_for(said: Description, taught: Sequence[Description]) -> tuple[list[
         ]  # an object of two colours
         return both or [*dict.fromkeys(i for one in _options(entries) for i in find(one))]
 
-    return of(said.own, nearest), of(said.denied, holding) if said.denied else []
+    return of(meant.own, nearest), of(meant.denied, holding) if meant.denied else []
 
 
-def unseen(said: Description, asked: Sequence[Description]) -> tuple[str, ...]:
+def unseen(meant: Description, asked: Sequence[Description]) -> tuple[str, ...]:
     """Return the own words that the phrases of `phrases_for` do not stand for."""
-    wholes = [_single(entries) for entries in (said.own, said.denied)]
+    wholes = [_single(entries) for entries in (meant.own, meant.denied)]
     entries = [some for one in asked for some in (one.own, one.denied)]
     read = _single(
         x for some in entries if len(_options(some)) == 1 or _single(some) in wholes for x in some
     )
-    return tuple(w for w in " ".join([*said.own, *said.denied]).split() if w in _single([w]) - read)
+    return tuple(
+        w for w in " ".join([*meant.own, *meant.denied]).split() if w in _single([w]) - read
+    )
 
 
 def _options(entries: Sequence[str]) -> list[set[str]]:

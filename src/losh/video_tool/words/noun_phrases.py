@@ -151,20 +151,20 @@ def count_of(sentence: str) -> int:
     text = "".join(f"{word} " for word in rest)
     if GROUP.match(text):
         return ALL
-    said = COUNTED.match(text)
+    match = COUNTED.match(text)
     if (
-        not said
-        or said["count"] == "one"
+        not match
+        or match["count"] == "one"
         or re.search(rf" and (?:an?|the|{any_of(NUMBERS)}) ", text)
     ):
         return 0
     if nouns:  # not "two tone car"
         counts = head_noun(nouns[0]) not in rest
     else:
-        after = text[said.end() :]
-        counts = bool(re.match(r"$|of (?:them|these|those) ", after) or said["article"])
+        after = text[match.end() :]
+        counts = bool(re.match(r"$|of (?:them|these|those) ", after) or match["article"])
         counts &= not after.startswith("from ")
-    return counts * (COUNTS | {"both": 2} | {str(n): n for n in range(2, 10)})[said["count"]]
+    return counts * (COUNTS | {"both": 2} | {str(n): n for n in range(2, 10)})[match["count"]]
 
 
 def inverse_of(sentence: str) -> str | None:

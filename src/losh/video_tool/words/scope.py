@@ -76,8 +76,8 @@ def _describes_another(words: list[Word], i: int, locates: bool) -> bool:
 
 def may_be_carried(text: str, at: int) -> bool:
     """Whether a posture at this character is one on something that may move."""
-    said = re.match(r"(?:stand|sit|seat|lying)\w* (?:on|in) (?:top of |the back of )?", text[at:])
-    words = tagged(text[at + said.end() :]) if said else []
+    match = re.match(r"(?:stand|sit|seat|lying)\w* (?:on|in) (?:top of |the back of )?", text[at:])
+    words = tagged(text[at + match.end() :]) if match else []
     if len(words) < 2 or words[0].tag != "DT" or words[1].lower in {"parked", *lists.PLACES}:
         return False
     support = singular(head_noun(noun_phrase(words, 0)[0]))
@@ -95,13 +95,13 @@ def split_lack(sentence: str) -> tuple[str, str]:
         return sentence, ""
     words = tagged(written)
     text = "".join(f"{word.lower} " for word in words)
-    if len(denials(words)) != 1 or not (said := LACK.search(text)):
+    if len(denials(words)) != 1 or not (match := LACK.search(text)):
         return sentence, ""
-    start, first = (text.count(" ", 0, at) for at in said.span())
+    start, first = (text.count(" ", 0, at) for at in match.span())
     noun, end = noun_phrase(words, first)
     after = [word.lower for word in words[end:]]
     if not (start and noun) or after[:1] in (["or"], ["nor"], ["of"]):
         return sentence, ""
     kept = [word.lower for word in words[:start]] + after[after == ["on"] :]
-    is_own = words[start - 1].text.endswith(",") or is_of_subject(text, said.start())
+    is_own = words[start - 1].text.endswith(",") or is_of_subject(text, match.start())
     return " ".join(kept), " ".join(word.lower for word in words[first:end] if is_own)

@@ -99,18 +99,18 @@ def denies_place(expression: str) -> bool:
 @lru_cache(maxsize=64)
 def _places(expression: str) -> tuple[list[str], bool]:
     text = " ".join(only_sides(written_out(expression), Role.PLACE).replace("-", " ").split())
-    said = {
+    by_start = {
         one.start(): place
         for place, pattern in PLACES.items()
         for one in re.finditer(rf"\b({pattern})\b", text)
         if is_of_subject(text, text.rfind(" ", 0, one.end()) + 1, locates=True)
     }
-    kept = sorted(start for start in said if not _is_denied(text[:start], TO_PLACE))
-    sides = [start for start in kept if said[start] in ("left", "right")]
+    kept = sorted(start for start in by_start if not _is_denied(text[:start], TO_PLACE))
+    sides = [start for start in kept if by_start[start] in ("left", "right")]
     if sides and not re.search(r"\b(and|or|both|between)\b|&", text[sides[0] : sides[-1]]):
         kept = [start for start in kept if start not in sides[1:]]
-    named = {said[start] for start in kept or said}
-    return [place for place in PLACES if place in named], bool(said) and not kept
+    named = {by_start[start] for start in kept or by_start}
+    return [place for place in PLACES if place in named], bool(by_start) and not kept
 
 
 def heading_of(expression: str) -> int:
@@ -129,15 +129,15 @@ def heading_of(expression: str) -> int:
 def rest_of(expression: str) -> int:
     """Return 1 if an expression speaks of rest before any movement, -1 if it denies it, else 0."""
     text = written_out(expression)
-    said = next((one for one in STILL.finditer(text) if is_of_subject(text, one.start())), None)
-    if said is None or re.search(rf"\b{GOING}\b", text[: said.start()]):
+    match = next((one for one in STILL.finditer(text) if is_of_subject(text, one.start())), None)
+    if match is None or re.search(rf"\b{GOING}\b", text[: match.start()]):
         return 0
-    if is_negated(said[0]) and heading_of(text):  # "not moving left"
+    if is_negated(match[0]) and heading_of(text):  # "not moving left"
         return 0
-    if may_be_carried(text, said.start()):
+    if may_be_carried(text, match.start()):
         return 0
-    if _is_denied(text[: said.start()], TO_REST):
-        return -1 if UNMOVING.match(text, said.start()) else 0
+    if _is_denied(text[: match.start()], TO_REST):
+        return -1 if UNMOVING.match(text, match.start()) else 0
     return 1
 
 
@@ -152,9 +152,9 @@ def without_contrast(expression: str) -> str:
     Only a denied place or direction is dropped; other expressions stay as they are.
     """
     text = written_out(expression)
-    said = CONTRAST.search(text)
-    if said and (sides_of(said["denied"]) or denies_place(said[0])):
-        return text[: said.start()] + text[said.end() :]
+    match = CONTRAST.search(text)
+    if match and (sides_of(match["denied"]) or denies_place(match[0])):
+        return text[: match.start()] + text[match.end() :]
     return expression
 
 
