@@ -1,17 +1,11 @@
 """Carry a user's additions to a project's file over into the installed version's."""
 
 import io
-import re
 from typing import Any
 
 from ruamel.yaml import YAML, YAMLError
 
-RETIRED = {"/checkpoints/", "/data/*", "scratch/", "/scratch/", "*.egg-info/"}
-"""Lines of earlier versions' .gitignore and .dvcignore, which hide files from `dvc add`."""
-_OURS = re.compile(r"data/(inputs|code)/|data/raw/\$\{key\}/")
-"""Deps that earlier versions listed."""
-_LISTED_ZERO_SHOT = ("find_candidates", "train_data", "evaluate", "report")
-"""Stages whose params had that section up to 0.11.0."""
+from losh.migrations.projects import RETIRED_PATTERNS, was_listed
 
 
 def merged(name: str, theirs: bytes, ours: bytes) -> tuple[bytes, str] | None:
@@ -27,7 +21,7 @@ def merged(name: str, theirs: bytes, ours: bytes) -> tuple[bytes, str] | None:
 
 
 def _patterns(theirs: str, ours: str) -> str:
-    known = {*ours.splitlines(), *RETIRED}
+    known = {*ours.splitlines(), *RETIRED_PATTERNS}
     return ours + "".join(f"{line}\n" for line in theirs.splitlines() if line not in known)
 
 
@@ -37,8 +31,7 @@ def _graph(theirs: str, ours: str) -> str:
     yaml.preserve_quotes, yaml.width = True, 100
     graph, new = yaml.load(theirs), yaml.load(ours)
     for name, stage in new["stages"].items():
-        retired = ["zero_shot"] if name in _LISTED_ZERO_SHOT else []
-        _keep_additions(graph["stages"].get(name, {}), stage, retired)
+        _keep_additions(name, graph["stages"].get(name, {}), stage)
         _update(graph["stages"], name, stage)
     plots = graph.setdefault("plots", [])
     place = len(plots)  # a new plot follows the one that it follows in our file
@@ -55,12 +48,12 @@ def _graph(theirs: str, ours: str) -> str:
     return text.getvalue()
 
 
-def _keep_additions(theirs: Any, ours: Any, retired: list[str]) -> None:
+def _keep_additions(stage: str, theirs: Any, ours: Any) -> None:
     """Add the user's own deps and params of one of our stages to its new version."""
     theirs, ours = theirs.get("do", theirs), ours.get("do", ours)
     for kind in ("deps", "params"):
         for item in theirs.get(kind, []):
-            if item not in (*ours.get(kind, []), *retired) and not _OURS.match(str(item)):
+            if item not in ours.get(kind, []) and not was_listed(stage, item):
                 ours.setdefault(kind, []).append(item)
 
 

@@ -4,7 +4,6 @@
 """
 
 import json
-import re
 from dataclasses import dataclass
 from statistics import fmean
 from typing import Any
@@ -13,6 +12,7 @@ from losh.core.configuration import base_names, parse_yaml
 from losh.core.dotted import flat
 from losh.core.params.training import usual_text_rate
 from losh.core.runtime.files import fingerprint
+from losh.migrations.results import AS_BEFORE, as_yaml_1_1
 from losh.report.comparability import RunData, caveat_among
 
 EFFECTS = "metrics/losh_effect.json"
@@ -29,23 +29,11 @@ MAIN_SCORES = ("j_and_f", "per_expression.mean.j_and_f", "mean_iou", "val_true_b
 """The rows of a dataset are compared by the first of these that it has."""
 _AUGMENTATION = "train.augmentation.short_text"
 SET_BY_ROWS = {BASE, RULE, SEED, *SWITCHES.values(), _AUGMENTATION}
-_AS_BEFORE = {
-    "train.augmentation.mirror": "after_resizing",
-    "train.augmentation.boxes": "of_masks",
-    "model.cross_attention_start": "zero",
-    "flow.neighbours": 1,
-    "train.augmentation.pairs.same_action": 0.5,
-    "datasets.moving_shapes.unnamed_colours": [],
-    "datasets.moving_shapes.motion_words": True,
-}
-"""Values of newer keys with which a training is the one that was recorded without the key."""
 OF_FROZEN_ENCODERS = {
     "model.backbone.aligned_side",
     "train.cache_features",
     "train.cache_precision",
 }
-_TEXT_IN_YAML_1_1 = re.compile(r"(?<=[ \[,])([-+]?\d+(?:[eE][-+]?|\.\d*[eE])\d+)(?=[\s,\]}]|$)")
-"""Numbers such as `1e-05`, which the records of earlier releases digest as texts."""
 
 
 @dataclass(frozen=True)
@@ -76,7 +64,7 @@ def recorded_control(
     record = json.loads(effects or "{}").get(dataset, {}).get(base)
     if not (record and scores["samples"] and model.get("short_stream")):
         return None
-    spellings = params, _TEXT_IN_YAML_1_1.sub(r'"\1"', params)
+    spellings = params, as_yaml_1_1(params)
     if not any(record["settings"] == params_digest(text, base) for text in spellings):
         return None
     best, values = record.get("tuned", record), flat(scores)
@@ -105,7 +93,7 @@ def params_digest(text: str | bytes, base: str) -> str:
         params[rate] = usual_text_rate(params.get("model.text_encoder"))
     # A null or a false says as much as an absent key.
     without = {*SET_BY_ROWS, "evaluate.candidates"}  # of models that are not trained here
-    without |= {key for key, value in _AS_BEFORE.items() if params.get(key) == value}
+    without |= {key for key, value in AS_BEFORE.items() if params.get(key) == value}
     if not params.get("model.backbone.aligned"):
         without |= OF_FROZEN_ENCODERS
     return fingerprint(

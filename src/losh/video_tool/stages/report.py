@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.files import read_json
+from losh.migrations.results import complete_subject
 from losh.report.scores import SubjectTable
 from losh.video_tool.trained_head.subjects import MARGIN
 
@@ -15,14 +16,14 @@ def read_subject_table(evaluated: Path) -> SubjectTable:
     """Make the table of a folder data/evaluate/D."""
     record = read_json(evaluated / "subjects.json", f"dvc repro evaluate@{evaluated.name}")
     subjects = record["subjects"]
-    for choice in (one["choice"] for one in subjects if one["choice"]):
-        choice.setdefault("uses_head", choice.get("pays"))  # files of earlier releases
+    for one in subjects:
+        complete_subject(one)
     splits = sorted({split for one in subjects for split in one["splits"]}, reverse=True)
     rows = [
         [
             one["name"],
             str(one["labelled_frames"]),
-            *(_both(one["splits"].get(split), one["choice"]) for split in splits),
+            *(_both(one["splits"].get(split)) for split in splits),
             _gain(one["choice"]),
             _clips(one["choice"]),
             _answer(one["choice"]),
@@ -39,11 +40,10 @@ def read_subject_table(evaluated: Path) -> SubjectTable:
     return SubjectTable(header, rows, notes + _advice(record["label"]))
 
 
-def _both(scores: dict[str, float] | None, choice: dict[str, Any] | None) -> str:
+def _both(scores: dict[str, float] | None) -> str:
     if not scores:
         return "-"
-    # Files of earlier releases have only the score of the model that answered.
-    head = scores.get("head", scores["trained"] if choice and choice["uses_head"] else None)
+    head = scores.get("head")
     return f"{scores['untrained']:.2f} / {'-' if head is None else f'{head:.2f}'}"
 
 
