@@ -28,12 +28,13 @@ from PIL import Image
 from losh.core.media.stores import FrameStore
 from losh.core.params import FolderParams, PublishedParams
 from losh.core.runtime.distributed import Processes
+from losh.core.runtime.files import add_to_zip
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.errors import UserError
+from losh.evaluate.mask_files import mask_png
 from losh.evaluate.setup import DatasetSetup, ModelSetup
 from losh.evaluate.videos import (
-    Submission,
     merge_submissions,
     score_davis,
     score_own_videos,
@@ -234,7 +235,8 @@ def test_a_submission_has_the_servers_layout_however_processes_share_it(tmp_path
         for part, share in zip(parts, shares, strict=True):
             with zipfile.ZipFile(part, "w") as archive:
                 for i in share:
-                    Submission(archive, "Annotations/").add(*entries[i], masks[i])
+                    name = f"Annotations/{'/'.join(entries[i])}.png"
+                    add_to_zip(archive, name, mask_png(masks[i]))
         merge_submissions(parts, tmp_path / "submission.zip")
         written.append((tmp_path / "submission.zip").read_bytes())
     assert written[0] == written[1]

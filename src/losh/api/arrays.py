@@ -29,11 +29,8 @@ def as_masks(masks: Any, shape: tuple[int, ...]) -> np.ndarray:
     ):
         raise UserError(f"masks are {_described(array)}", advice)
     inside = array != 0
-    if array.dtype != bool and (values := np.unique(array[inside]).tolist()) not in (
-        [],
-        [1],
-        [255],
-    ):
+    values = [] if array.dtype == bool else np.unique(array[inside]).tolist()
+    if values not in ([], [1], [255]):
         raise UserError(
             f"masks hold {len(values)} value(s) besides 0, such as {values[:3]}",
             f"Give bool {list(shape)}, or 0 and 1, or 0 and 255. Of a label image, take "

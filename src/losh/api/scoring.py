@@ -96,10 +96,8 @@ def _score_items(predictor: Predictor, clips: Any) -> dict[str, float]:
 
 def _score_dataset(params: Params, network: nn.Module, root: Path, name: str) -> dict[str, Any]:
     store = FrameStore(root / "frames" / name)
-    protocol, table = (
-        protocol_of(store.index),
-        read_expressions(root / "short_text" / f"{name}.csv"),
-    )
+    protocol = protocol_of(store.index)
+    table = read_expressions(root / "short_text" / f"{name}.csv")
     # A user's loop logs each score as a number, and the baselines of a folder are a section.
     trivial = params.evaluate.trivial and not protocol.own_data
     quiet = params.evaluate.model_copy(

@@ -89,11 +89,8 @@ def import_checkpoint(
     from losh.bases.released.convert import import_checkpoint as convert
 
     sizes = {"window": window, "short_side": short_side, "long_side": long_side}
-    print(
-        convert(checkpoint, out, text_encoder, overwrite=overwrite, **sizes),
-        f"wrote {out}",
-        sep="\n",
-    )
+    print(convert(checkpoint, out, text_encoder, overwrite=overwrite, **sizes))
+    print(f"wrote {out}")
 
 
 @app.command()

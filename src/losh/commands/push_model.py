@@ -65,11 +65,7 @@ def push_model(
         raise UserError(f"{folder} has a README.md", "Name a new folder for the model's card")
     # The card may lie beside the model itself, if that needs no change.
     is_in_place = folder is not None and (folder / MODEL).exists()
-    if (
-        folder is not None
-        and is_in_place
-        and not (config == own and model.samefile(folder / MODEL))
-    ):
+    if folder and is_in_place and not (config == own and model.samefile(folder / MODEL)):
         raise UserError(f"{folder} has a {MODEL}", "Name a new folder for the shared copy")
     for key in own.get(FROZEN, {}):
         if (name := flat(config).get(key)) != flat(own).get(key):

@@ -13,10 +13,6 @@ def write_candidates(name: str, params: Params, scratch: Path, root: Path = Path
 
 
 def _nothing(name: str, params: Params, root: Path, scratch: Path) -> None:
-    write_no_candidates(root / "candidates" / name)
-
-
-def write_no_candidates(folder: Path) -> None:
     """Write the stage's output for a run without a zero-shot model."""
-    write_json(folder / "index.json", {"model": None})
+    write_json(root / "candidates" / name / "index.json", {"model": None})
     print("find_candidates: nothing to do, as this run has no zero-shot model")

@@ -15,7 +15,6 @@ from pathlib import Path
 from statistics import fmean
 from typing import Any
 
-import cv2
 import numpy as np
 
 from losh.core.media.drawing import caption, overlay
@@ -24,7 +23,7 @@ from losh.core.media.resizing import resize_frame, resize_mask
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import atomic_write, write_json
 from losh.evaluate.oracles import OUTCOMES
-from losh.evaluate.overlays import JPEG_FULL_COLOUR, TINT, TRUTH, draw_masks, enlarged, grey
+from losh.evaluate.overlays import TINT, TRUTH, draw_masks, encode_jpeg, enlarged, grey
 from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, ShownMask
 from losh.inference.segmenter import SampleSet
 from losh.networks.losh.structures import size_of
@@ -242,7 +241,7 @@ def draw_strip(
     if truth is not None:
         picture = overlay(frame, resize_mask(truth, size_of(frame.shape[:2])), TRUTH, TINT)
         yield {"name": "truth", "label": "truth"}, picture
-    masks, scored = _masks_of(setup, row, shown)
+    masks, scored = _masks_of(setup, shown)
     for name in (name for name in MASKS if name in masks):
         entry: dict[str, Any] = {"name": name, "label": MASKS[name]}
         if name == scored:
@@ -268,9 +267,7 @@ def _partner(
             return
 
 
-def _masks_of(
-    setup: DatasetSetup, row: ExpressionRow, shown: ShownMask
-) -> tuple[dict[str, np.ndarray], str]:
+def _masks_of(setup: DatasetSetup, shown: ShownMask) -> tuple[dict[str, np.ndarray], str]:
     """Return the masks of MASKS that there are, bool [H, W] each, and which of them is scored.
 
     Where the rule reads the long stream alone, evaluation does not run the short one. The few
@@ -281,9 +278,8 @@ def _masks_of(
     if shown.streams:
         streams = {name: decode(code) for name, code in shown.streams.items()}
         return streams | {"joint": scored}, "joint"
-    both = (
-        setup.model.with_both_streams() if isinstance(setup, ModelSetup) and setup.model else None
-    )
+    model = setup.model if isinstance(setup, ModelSetup) else None
+    both = model.with_both_streams() if model else None
     if both is None or shown.sample is None or setup.store.index["kind"] == "folder":
         return {"joint": scored}, "joint"
     [(_, predicted)] = both.annotated_frames(SampleSet([shown.sample], setup.store, setup.root))
@@ -292,11 +288,8 @@ def _masks_of(
 
 
 def _write_picture(path: Path, picture: np.ndarray, quality: int) -> None:
-    # Not cv2.imwrite, which raises nothing on a full disk.
-    options = [cv2.IMWRITE_JPEG_QUALITY, quality, *JPEG_FULL_COLOUR]
-    _, data = cv2.imencode(path.suffix, picture[:, :, ::-1], options)
-    with atomic_write(path) as part:
-        part.write_bytes(data.tobytes())
+    with atomic_write(path) as part:  # not cv2.imwrite, which raises nothing on a full disk
+        part.write_bytes(encode_jpeg(picture, quality))
 
 
 def _small(picture: np.ndarray) -> np.ndarray:

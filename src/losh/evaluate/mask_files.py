@@ -93,23 +93,6 @@ def label_png(labels: np.ndarray) -> bytes:
     return file.getvalue()
 
 
-@dataclass(frozen=True)
-class Submission:
-    """The zip that a benchmark's server takes: `<folder><video>/<expression>/<frame>.png`."""
-
-    archive: zipfile.ZipFile
-    folder: str
-    """Above the videos, with its slash; empty where they lie at the top level."""
-
-    def add(self, video: str, expression: str, frame: str, mask: np.ndarray) -> None:
-        """Add the mask (bool `[H, W]`) of one frame."""
-        self.add_png(f"{video}/{expression}/{frame}.png", mask_png(mask))
-
-    def add_png(self, name: str, data: bytes) -> None:
-        """Add a mask that is already encoded, by its name below `folder`."""
-        add_to_zip(self.archive, f"{self.folder}{name}", data)
-
-
 def merge_submissions(parts: Iterable[Path], path: Path) -> None:
     """Join the PNG files of any number of zips into one, ordered by name, one entry at a time."""
     opened = lru_cache(maxsize=64)(zipfile.ZipFile)  # a process may not open thousands of files

@@ -10,12 +10,17 @@ TRUTH = (128, 255, 128)
 """Light green in RGB: the true mask. The prediction is red."""
 TINT = 0.6
 """Opacity of a mask on a grey frame."""
-JPEG_FULL_COLOUR = (cv2.IMWRITE_JPEG_SAMPLING_FACTOR, cv2.IMWRITE_JPEG_SAMPLING_FACTOR_444)
-"""Options of `cv2.imencode`: chroma subsampling would fade the outlines."""
 _HEIGHT = 360
 """Pixels; smaller frames are enlarged to about this height."""
 _WIDEST = 7
 """How far the lines reach into a mask, in pixels at that height."""
+
+
+def encode_jpeg(picture: np.ndarray, quality: int) -> bytes:
+    """Encode uint8 [H, W, 3] RGB without chroma subsampling, which would fade the outlines."""
+    full_colour = cv2.IMWRITE_JPEG_SAMPLING_FACTOR, cv2.IMWRITE_JPEG_SAMPLING_FACTOR_444
+    options = [cv2.IMWRITE_JPEG_QUALITY, quality, *full_colour]
+    return cv2.imencode(".jpg", picture[:, :, ::-1], options)[1].tobytes()
 
 
 def enlarged(frame: np.ndarray) -> np.ndarray:

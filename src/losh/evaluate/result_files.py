@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import fields
+from functools import reduce
+from operator import getitem
 from pathlib import Path
 from typing import Any
 
@@ -60,23 +62,13 @@ def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) 
     scores["scored_samples"] = _name_scored(setup.store, result.rows)
     table = setup.out / "expressions.csv"
     write_rows(table, result.rows)
-    intervals = {
-        key: {"low": low, "high": high}
-        for key, (low, high) in score_intervals(
-            read_table(table), pd.json_normalize(scores).columns
-        ).items()
-    }
+    found = score_intervals(read_table(table), pd.json_normalize(scores).columns)
+    intervals = {key: {"low": low, "high": high} for key, (low, high) in found.items()}
     write_json(setup.out / "intervals.json", rounded(intervals))
     for key, interval in intervals.items():
         *sections, score = key.split(".")
-        if score in (
-            "mean_iou",
-            "box_accuracy",
-        ):  # in metrics/ too, for `losh summary` and `dvc metrics`
-            part = scores
-            for section in sections:
-                part = part[section]
-            part[f"{score}_interval"] = interval
+        if score in ("mean_iou", "box_accuracy"):  # for `losh summary` and `dvc metrics`
+            reduce(getitem, sections, scores)[f"{score}_interval"] = interval
     # Of a user's whole videos the precisions count frames, and so must their plot.
     frames = [
         j for row in result.rows if row.visible_frames for _, j, seen in row.over_time if seen

@@ -10,7 +10,7 @@ from losh.data.sample_digest import LEFT_OUT, left_out
 from losh.evaluate.main_scores import SUBMISSION, SUBSET, main_scores
 from losh.evaluate.mask_files import SUBMISSION_ZIP
 from losh.evaluate.setup import DatasetSetup, Result
-from losh.evaluate.videos import SERVERS
+from losh.evaluate.videos import SERVER_SPLITS
 
 
 def subset_marks(setup: DatasetSetup, result: Result, name: str) -> dict[str, str]:
@@ -29,11 +29,8 @@ def subset_marks(setup: DatasetSetup, result: Result, name: str) -> dict[str, st
 def _submission_mark(setup: DatasetSetup, result: Result, name: str) -> dict[str, str]:
     if not (setup.out / SUBMISSION_ZIP).is_file():
         return {}
-    table, (_, only) = (
-        read_expressions(setup.root / "short_text" / f"{name}.csv"),
-        SERVERS[setup.protocol],
-    )
-    missing = setup.store.index.get(MISSING, {})
+    table = read_expressions(setup.root / "short_text" / f"{name}.csv")
+    only, missing = SERVER_SPLITS[setup.protocol], setup.store.index.get(MISSING, {})
     splits = {only} if only else {*table["split"], *missing} - {"train"}
     lacking = {*table["video"][table["split"].isin(splits)]} - {row.video for row in result.rows}
     if lacking or splits & missing.keys():

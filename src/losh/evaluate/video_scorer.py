@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zipfile
 from dataclasses import dataclass, field, replace
 from itertools import compress
 from statistics import fmean
@@ -14,10 +15,11 @@ from losh.core.media.j_and_f import JF, Outlined, outlined, outlined_areas, outl
 from losh.core.media.masks import Areas, Rle, area, decode, encode_mask, iou
 from losh.core.media.overlap import Overlap
 from losh.core.media.stores import FrameStore
+from losh.core.runtime.files import add_to_zip
 from losh.evaluate.davis import UnsupervisedVideo, mean_scores
 from losh.evaluate.diagnostics import is_right_code
 from losh.evaluate.instances import InstanceCounts
-from losh.evaluate.mask_files import MaskNames, Submission, label_png, mask_png
+from losh.evaluate.mask_files import MaskNames, label_png, mask_png
 from losh.evaluate.mask_metrics import mean_metrics, measure_mask
 from losh.evaluate.masks import FrameMask, VideoMasks
 from losh.evaluate.oracles import trivial_objects
@@ -85,7 +87,7 @@ class VideoScorer:
     """Scores expressions over whole videos by J and F, and fills the collectors that are given."""
 
     setup: ModelSetup
-    submission: Submission | None = None
+    submission: zipfile.ZipFile | None = None
     """Gets the masks of every frame for the expressions that are `submitted`."""
     overlap: Overlap | None = None
     """Gets the intersection and union of each frame that shows the object."""
@@ -121,7 +123,7 @@ class VideoScorer:
             submitted = {names.folder + names.expression(row) for row in rows if row.submitted}
             for name, data in part.masks.items():
                 if name.rpartition("/")[0] in submitted:
-                    self.submission.add_png(name.removeprefix(names.folder), data)
+                    add_to_zip(self.submission, name, data)
         if self.overlap is not None:
             self.overlap.merge(Overlap(part.values["areas"]))
         if self.objects is not None:

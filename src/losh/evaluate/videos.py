@@ -20,7 +20,7 @@ from losh.evaluate.davis import mean_scores
 from losh.evaluate.diagnostics import diagnostic_scores
 from losh.evaluate.instances import InstanceCounts
 from losh.evaluate.main_scores import ASSUMED, NO_OBJECT
-from losh.evaluate.mask_files import SUBMISSION_ZIP, Submission, merge_submissions
+from losh.evaluate.mask_files import SUBMISSION_ZIP, merge_submissions
 from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.setup import (
     ExpressionRow,
@@ -31,8 +31,8 @@ from losh.evaluate.video_scorer import VideoScorer
 
 IN_TIME = ("t_iou", "v_iou")
 """Scores of when an object is found (Long-RVOS)."""
-SERVERS = {"youtube_vos": ("Annotations/", None), "mevis": ("", "valid")}
-"""Protocol -> the submission's folder, and the one split that its server scores (None: all)."""
+SERVER_SPLITS = {"youtube_vos": None, "mevis": "valid"}
+"""Protocol -> the one split that its server scores; None: all."""
 
 
 def score_youtube_vos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
@@ -40,14 +40,13 @@ def score_youtube_vos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
 
     No zip is written where nothing is for the server (MeViS without the split valid).
     """
-    processes, (folder, split) = setup.processes, SERVERS[setup.protocol]
+    processes, split = setup.processes, SERVER_SPLITS[setup.protocol]
     setup.masks.expect(expressions, label_maps=False)
     parts = [setup.out / f".part{rank}.zip" for rank in range(processes.world)]
     with atomic_write(parts[processes.rank]) as part, zipfile.ZipFile(part, "w") as archive:
         submitted = expressions["split"].isin([split] if split else expressions["split"])
         submitted &= setup.submits
-        scorer = VideoScorer(setup, Submission(archive, folder))
-        result = scorer.score(expressions.assign(submitted=submitted))
+        result = VideoScorer(setup, archive).score(expressions.assign(submitted=submitted))
     processes.wait()
     scored = [row for row in result.rows if row.j is not None]
     if processes.is_main:

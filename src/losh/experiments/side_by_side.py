@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-import cv2
 import numpy as np
 import pandas as pd
 
@@ -13,7 +12,7 @@ from losh.core.media.resizing import resize_frame
 from losh.core.media.stores import FrameStore
 from losh.evaluate.bootstrap import SAMPLE
 from losh.evaluate.mask_files import MaskFiles, MaskNames
-from losh.evaluate.overlays import JPEG_FULL_COLOUR, TINT, draw_masks, enlarged, grey
+from losh.evaluate.overlays import TINT, draw_masks, encode_jpeg, enlarged, grey
 from losh.report.charts import jpeg_uri
 from losh.report.dataset import Case
 
@@ -85,21 +84,16 @@ class SideBySide:
         annotation = self.store.annotation(row.video, t)
         truth, counted = annotation.mask(row.instance), ~annotation.void()
         frame = enlarged(resize_frame(self.store.frame(row.video, t), annotation.size))
-        tiles: list[tuple[dict[str, Any], str]] = [
-            ({"label": "truth"}, _data_uri(draw_masks(frame, None, truth)))
-        ]
+        pictures = [draw_masks(frame, None, truth)]
+        tiles: list[dict[str, Any]] = [{"label": "truth"}]
         for label, files in runs.items():
             mask = files.mask(self.names.mask(row, t), annotation.size)
             overlap = float(iou(*areas_of(mask & counted, truth & counted)))
-            picture = draw_masks(grey(frame), mask, truth, TINT)
-            tiles.append(({"label": label, "iou": overlap}, _data_uri(picture)))
-        return Case({"name": self.name_of(shown), "text": row.text}, tiles)
+            pictures.append(draw_masks(grey(frame), mask, truth, TINT))
+            tiles.append({"label": label, "iou": overlap})
+        uris = (jpeg_uri(encode_jpeg(picture, 92)) for picture in pictures)
+        about = {"name": self.name_of(shown), "text": row.text}
+        return Case(about, [*zip(tiles, uris, strict=True)])
 
     def _frames(self, row: Any) -> list[int]:
         return [int(row.frame)] if row.frame else self.store.videos[row.video]["annotated"]
-
-
-def _data_uri(picture: np.ndarray) -> str:
-    options = [cv2.IMWRITE_JPEG_QUALITY, 92, *JPEG_FULL_COLOUR]
-    data = cv2.imencode(".jpg", picture[:, :, ::-1], options)[1]
-    return jpeg_uri(data.tobytes())

@@ -27,17 +27,15 @@ from losh.report.scores import (
     ScoreRow,
     SubjectTable,
     changed_params,
-    code_changes,
-    dropped_start,
     intervals_of,
     kind_predictors,
     kind_rows,
     kind_score,
     numbers,
-    partial_start,
     score_rows,
     splits_of,
     subject_table,
+    training_notes,
     trivial_scores,
 )
 
@@ -267,8 +265,7 @@ def dataset_section(
     changed = changed_params(earlier.params, params) if earlier and earlier.params else []
     confounders = unread_notes([key for key, _, _ in changed], unread_keys(params))
     if earlier:
-        notes = [say(earlier.training) for say in (dropped_start, partial_start, code_changes)]
-        confounders += [f"the {label} run was {note}" for note in notes if note]
+        confounders += [f"the {label} run was {note}" for note in training_notes(earlier.training)]
         confounders += [f"the {label} scores {mark}" for mark in marks_of(before)]
     table, plots = evaluated / "expressions.csv", places.root / places.metrics / "plots" / name
     samples = read_table(table) if table.is_file() else None
@@ -376,19 +373,12 @@ def read_examples(path: Path) -> list[StepExamples]:
     counts = table["step"].value_counts()
     order = sorted(counts.index, key=lambda step: (-counts[step], step))[:STEPS]
     sentences = table.drop_duplicates(["step", "text"])
-    return [
-        StepExamples(
-            step,
-            int(counts[step]),
-            counts[step] / len(table),
-            list(
-                sentences.loc[sentences["step"] == step, ["text", "short_text"]]
-                .head(EXAMPLES)
-                .itertuples(index=False, name=None)
-            ),
-        )
-        for step in order
-    ]
+    found = []
+    for step in order:
+        first = sentences[sentences["step"] == step].head(EXAMPLES)
+        pairs = [*zip(first["text"], first["short_text"], strict=True)]
+        found.append(StepExamples(step, int(counts[step]), counts[step] / len(table), pairs))
+    return found
 
 
 def read_points(path: Path, separator: str = ",") -> list[tuple[float, float]]:

@@ -8,11 +8,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from ruamel.yaml import YAMLError
-
-from losh.core.configuration import parse_yaml
-from losh.core.runtime.git import git, text_at
-from losh.report.provenance import Provenance, changed_code
+from losh.core.runtime.git import git
+from losh.report.provenance import Provenance, changed_code, values_at
 from losh.report.scores import changed_params
 
 LOOKED_AT = 50
@@ -76,10 +73,10 @@ def earlier_scores(path: Path, now: dict[str, Any], root: Path = Path()) -> Earl
     files = path.as_posix(), "dvc.lock"
     commits = git(root, "rev-list", f"--max-count={LOOKED_AT}", "HEAD", "--", *files)
     for commit in (commits or "").split():
-        scores, then = _scores_at(commit, path, root), Provenance(commit, root)
+        scores, then = values_at(commit, path.as_posix(), root), Provenance(commit, root)
         if scores and not then.outdated(path.stem):
             earlier = _earlier(commit, scores, path, root)
-            if changed_params(earlier.params, _parsed(text_at(None, "params.yaml", root))):
+            if changed_params(earlier.params, values_at(None, "params.yaml", root)):
                 return earlier
             is_repeated = then.stages and then.inputs() == Provenance(None, root).inputs()
             return replace(earlier, is_repeated=bool(scores == now or is_repeated))
@@ -94,12 +91,8 @@ def chosen_scores(path: Path, chosen: ComparedRun, root: Path = Path()) -> Earli
         chosen: by the user.
         root: the folder in which the workflow runs.
     """
-    scores = _scores_at(chosen.commit, path, root)
+    scores = values_at(chosen.commit, path.as_posix(), root)
     return _earlier(chosen.commit, scores, path, root, chosen) if scores else None
-
-
-def _scores_at(commit: str, path: Path, root: Path) -> dict[str, Any]:
-    return _parsed(git(root, "show", f"{commit}:./{path.as_posix()}"))
 
 
 def _earlier(
@@ -107,15 +100,6 @@ def _earlier(
 ) -> Earlier:
     about = git(root, "show", "--no-patch", "--format=%h%n%cs%n%s", commit) or ""
     short, date, subject = about.split("\n")[:3]  # the last is empty of a commit without a message
-    params = _parsed(git(root, "show", f"{commit}:./params.yaml"))
-    training = _scores_at(commit, path.parent.with_name("train.json"), root)
+    params = values_at(commit, "params.yaml", root)
+    training = values_at(commit, path.parent.with_name("train.json").as_posix(), root)
     return Earlier(short, date, subject, scores, params, chosen, training)
-
-
-def _parsed(text: str | None) -> dict[str, Any]:
-    """Parse a mapping of JSON, which YAML includes, or YAML; empty where it is not one."""
-    try:
-        values = parse_yaml(text or "")
-    except YAMLError:
-        return {}
-    return values if isinstance(values, dict) else {}

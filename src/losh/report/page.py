@@ -1,6 +1,6 @@
 """Stage report: the page metrics/report/index.html, one file that opens anywhere."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -27,12 +27,10 @@ from losh.report.estimate import print_estimate
 from losh.report.flow import flow_pictures
 from losh.report.scores import (
     Intervals,
-    code_changes,
-    dropped_start,
     numbers,
     parameter_count,
-    partial_start,
     skipped_steps,
+    training_notes,
 )
 from losh.train.curves import BY_STEP, curve_panels
 
@@ -58,14 +56,10 @@ class TrainingSection:
     """Dataset -> split -> the videos held out for validation."""
     skipped: str = ""
     """`skipped_steps`."""
-    dropped_start: str = ""
-    """`dropped_start`."""
-    code_changes: str = ""
-    """`code_changes`."""
+    notes: Sequence[str] = ()
+    """`training_notes`."""
     parameters: str = ""
     """`parameter_count`."""
-    partial_start: str = ""
-    """`partial_start`."""
 
 
 def write_report(
@@ -213,16 +207,9 @@ def training_section(metrics: Path) -> TrainingSection:
     for title, names in curve_panels([dict.fromkeys(curves, 0.0)]).items():
         lines = {name.split("/", 1)[1]: curves[name] for name in names}
         charts.append(line_chart(lines, title, "step" if names[0] in by_step else "epoch"))
-    return TrainingSection(
-        numbers(summary),
-        charts,
-        summary.get("held_out", {}),
-        skipped_steps(summary),
-        dropped_start(summary),
-        code_changes(summary),
-        parameter_count(summary),
-        partial_start(summary),
-    )
+    held_out, skipped = summary.get("held_out", {}), skipped_steps(summary)
+    notes, parameters = training_notes(summary), parameter_count(summary)
+    return TrainingSection(numbers(summary), charts, held_out, skipped, notes, parameters)
 
 
 def _curves(folder: Path) -> dict[str, Points]:

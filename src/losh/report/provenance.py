@@ -36,7 +36,7 @@ class Provenance:
     def __init__(self, commit: str | None = None, root: Path = Path()) -> None:
         self.commit, self.root = commit, root
         self.stages = locked_stages(commit, root)
-        self.params = self._read("params.yaml") if self.stages else {}
+        self.params = values_at(commit, "params.yaml", root) if self.stages else {}
         add_defaults(self.params)
         self.outs = locked_outs(self.stages)
 
@@ -116,12 +116,14 @@ class Provenance:
     def _digest(self, path: str) -> str | None:
         return self.outs[path][1] if path in self.outs else None
 
-    def _read(self, name: str) -> dict[str, Any]:
-        try:
-            values = parse_yaml(text_at(self.commit, name, self.root) or "")
-        except YAMLError:
-            return {}
-        return values if isinstance(values, dict) else {}
+
+def values_at(commit: str | None, name: str, root: Path) -> dict[str, Any]:
+    """Return the mapping of a YAML or JSON file, found as by `text_at`; empty if it has none."""
+    try:
+        values = parse_yaml(text_at(commit, name, root) or "")
+    except YAMLError:
+        return {}
+    return values if isinstance(values, dict) else {}
 
 
 def changed_code(start: str, commit: str | None = None, root: Path = Path()) -> list[str]:

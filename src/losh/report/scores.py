@@ -262,6 +262,11 @@ def code_changes(training: dict[str, Any]) -> str:
     return f"resumed with edited code ({listed})" if listed else ""
 
 
+def training_notes(training: dict[str, Any]) -> list[str]:
+    """Return what is unusual about a training; each text continues "The model was"."""
+    return [*filter(None, (say(training) for say in (dropped_start, partial_start, code_changes)))]
+
+
 def parameter_count(training: dict[str, Any]) -> str:
     """Say how many parameters a model has, by its metrics/train.json; "" if it does not tell."""
     count = training.get("parameters") or {}

@@ -176,16 +176,8 @@ class DenseLight(RVOSPipeline):
 
     def fuse(self, video: VideoFeats, text: TextFeats) -> Tokens:
         """Put cells and words in one sequence."""
-        cells, frames = video.maps[0].flatten(0, 1), video.pad.shape[1]
         pad = video.pads[0].flatten(0, 1)[:, ::POOL, ::POOL]
-        words, no_word = (x.repeat_interleave(frames, 0) for x in (text.words, text.pad))
-        position = sine_position(pad, self.d_model).flatten(2).transpose(1, 2)
-        return Tokens(
-            x=torch.cat([cells.flatten(1, 2), words.to(cells.dtype)], 1),
-            pos=F.pad(position, (0, 0, 0, words.shape[1])),
-            pad=torch.cat([pad.flatten(1), no_word], 1),
-            shapes=[size_of(pad.shape[1:])],
-        )
+        return cells_and_words(video.maps[0].flatten(0, 1).flatten(1, 2), pad, text)
 
     @property
     def encoder_layers(self) -> nn.ModuleList:
@@ -221,6 +213,19 @@ class DenseLight(RVOSPipeline):
     def mask_rule(self, protocol: str) -> StraightToOriginal:
         """See RVOSPipeline; one rule for all protocols."""
         return StraightToOriginal(self.params.mask_stride)
+
+
+def cells_and_words(cells: Tensor, pad: Tensor, text: TextFeats) -> Tokens:
+    """Follow each frame's cells [M, hw, D], whose padding is [M, h, w], by its clip's words."""
+    frames = len(cells) // len(text.words)
+    words, no_word = (x.repeat_interleave(frames, 0) for x in (text.words, text.pad))
+    position = sine_position(pad, cells.shape[2]).flatten(2).transpose(1, 2)
+    return Tokens(
+        x=torch.cat([cells, words.to(cells.dtype)], 1),
+        pos=F.pad(position, (0, 0, 0, words.shape[1])),
+        pad=torch.cat([pad.flatten(1), no_word], 1),
+        shapes=[size_of(pad.shape[1:])],
+    )
 
 
 def coordinates(pad: Tensor) -> Tensor:

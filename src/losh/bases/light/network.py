@@ -14,20 +14,19 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from losh.bases.light.dense import DenseLight
+from losh.bases.light.dense import DenseLight, cells_and_words
 from losh.bases.light.objective import LightObjective
 from losh.bases.light.parameters import Parameters
 from losh.bases.light.proposals import MASK_STRIDE, Proposals, link_frames, redundancy
 from losh.core.params import ModelParams
 from losh.networks.losh.contract import RVOSPipeline, StraightToOriginal
-from losh.networks.losh.layers import DecoderLayer, EncoderLayer, TextProjection, sine_position
+from losh.networks.losh.layers import DecoderLayer, EncoderLayer, TextProjection
 from losh.networks.losh.structures import (
     InputFormat,
     LayerPred,
     TextFeats,
     Tokens,
     VideoFeats,
-    size_of,
 )
 from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.recipe import ALIGNED_STRIDE, STRIDE
@@ -101,22 +100,14 @@ class Light(RVOSPipeline):
         cells, aligned, _, objectness, _ = (x.flatten(0, 1) for x in video.maps)
         patch_pad, frames = video.pads[0].flatten(0, 1), video.pad.shape[1]
         pad = patch_pad[:, ::POOL, ::POOL]
-        words, no_word, sentence = (
-            x.repeat_interleave(frames, 0) for x in (text.words, text.pad, text.sentence)
-        )
+        sentence = text.sentence.repeat_interleave(frames, 0)
         with torch.autocast(cells.device.type, enabled=False):  # the differences are small
             cosine = aligned @ sentence[..., None].float()  # [M, hw, 1]
         inside = ~pad.flatten(1)[..., None]
         mean = (cosine * inside).sum(1, keepdim=True) / inside.sum(1, keepdim=True).clamp(min=1)
         visual = cells.flatten(1, 2) + self.similarity((cosine - mean) / SPREAD)
-        position = sine_position(pad, self.d_model).flatten(2).transpose(1, 2)
-        return Tokens(
-            x=torch.cat([visual, words.to(visual.dtype)], 1),
-            pos=F.pad(position, (0, 0, 0, words.shape[1])),
-            pad=torch.cat([pad.flatten(1), no_word], 1),
-            shapes=[size_of(pad.shape[1:])],
-            extra=(cosine - mean, objectness[:, 0], patch_pad),
-        )
+        extra = cosine - mean, objectness[:, 0], patch_pad
+        return replace(cells_and_words(visual, pad, text), extra=extra)
 
     @property
     def encoder_layers(self) -> nn.ModuleList:

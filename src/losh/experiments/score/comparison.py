@@ -78,14 +78,11 @@ class Comparison:
         for run in self.runs:
             for mark in marks_of({key: x for key, x in run.scores.items() if key != GIVEN}):
                 by_mark.setdefault(mark, []).append(run.model.name)
-        return [
-            f"The scores {'' if len(names) == len(self.runs) else f'of {_joined(names)} '}{mark}."
-            for mark, names in by_mark.items()
-        ]
-
-
-def _joined(names: list[str]) -> str:
-    return " and ".join(names)
+        notes = []
+        for mark, names in by_mark.items():
+            whose = "" if len(names) == len(self.runs) else f"of {' and '.join(names)} "
+            notes.append(f"The scores {whose}{mark}.")
+        return notes
 
 
 def compare(dataset: str, runs: list[Run]) -> list[Comparison]:
@@ -130,7 +127,7 @@ def _of_split(dataset: str, split: str, runs: list[Run]) -> Comparison:
         "subject": _grouped(samples, "text", lambda text: subjects.get(text, "")),
     }
     groups = {name: table for name, table in groups.items() if len(table)}
-    split = split or _joined(sorted({best.split[video] for video in tables[0]["video"]}))
+    split = split or " and ".join(sorted({best.split[video] for video in tables[0]["video"]}))
     return Comparison(dataset, split, runs, scores, intervals, groups, sentences)
 
 

@@ -131,7 +131,9 @@ def write_output(path: Path, comparisons: Sequence[Comparison]) -> None:
         table = pd.DataFrame([row for one in comparisons for row in _records(one)], dtype=object)
         first = ["dataset", "split", "by", "group", "video", "model", "sentences"]
         table = table[[*first, *table.columns.drop([*first, *_OF_A_MODEL]), *_OF_A_MODEL]]
-        rows = table.map(lambda x: round(x, 6) if isinstance(x, float) else x).map(_or_empty)
+        rows = table.map(lambda x: round(x, 6) if isinstance(x, float) else x).map(
+            lambda x: "" if pd.isna(x) else x
+        )
         write_table(path, rows.itertuples(index=False), [*table])
     else:
         form = _markdown if path.suffix.lower() == ".md" else _latex
@@ -192,10 +194,6 @@ def _heading(score: str) -> str:
 
 def _cell(score: float) -> str:
     return "-" if math.isnan(score) else f"{score:.3f}"
-
-
-def _or_empty(value: Any) -> Any:
-    return "" if pd.isna(value) else value
 
 
 def _counted(count: int, noun: str) -> str:

@@ -95,10 +95,8 @@ class Measures:
         self.frames = [[t for t, mask in enumerate(one.masks) if mask] for one in objects]
         for i, frames in enumerate(self.frames):
             masks = [self.mask(i, t) for t in frames]
-            self.boxes[i, frames], self.areas[i, frames] = (
-                coco_mask.toBbox(masks),
-                [*map(area, masks)],
-            )
+            self.boxes[i, frames] = coco_mask.toBbox(masks)
+            self.areas[i, frames] = [*map(area, masks)]
         self.frame = np.array(masks[0]["size"][::-1], float)
         """Width and height."""
         self.side = np.sqrt(np.nanmean(self.areas, 1))

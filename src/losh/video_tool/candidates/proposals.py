@@ -201,10 +201,8 @@ class Proposer(KeyFrameSegmenter):
                 mask = self._without_people(t, found.box, mask)
                 region = region_of(t, self.frames[t], mask, found.score, found.label)
                 is_classed = any(one.box == found.box for one in self.detected[t])
-                box, quality = (
-                    found.box if is_classed else None,
-                    self.qualities.get((t, found.box), 1),
-                )
+                box = found.box if is_classed else None
+                quality = self.qualities.get((t, found.box), 1)
                 regions.append(replace(region, detected=box, quality=quality))
         return regions
 

@@ -115,15 +115,11 @@ def _propagate(
     joined: dict[int, int],
 ) -> Iterator[tuple[int, FrameMasks]]:
     """Yield each frame's number and the masks of the objects started so far, in one direction."""
-    if step == 1 and encoder.sam.batch > 1 and not encoder.sam.is_reduced:
-        if not distractor_aware and not any(map(has_neighbours, chain(*objects))):
-            return track_in_batches(encoder.sam, objects, numbers, images)  # nothing to wait for
-        return BatchedPropagation(
-            encoder, objects, numbers, step, distractor_aware, joined
-        ).propagate(images)
-    return SkippingPropagation(encoder, objects, numbers, step, distractor_aware, joined).propagate(
-        images
-    )
+    is_batched = step == 1 and encoder.sam.batch > 1 and not encoder.sam.is_reduced
+    if is_batched and not distractor_aware and not any(map(has_neighbours, chain(*objects))):
+        return track_in_batches(encoder.sam, objects, numbers, images)  # nothing to wait for
+    kind = BatchedPropagation if is_batched else SkippingPropagation
+    return kind(encoder, objects, numbers, step, distractor_aware, joined).propagate(images)
 
 
 def images_of(video: Video, numbers: range) -> Iterator[np.ndarray]:

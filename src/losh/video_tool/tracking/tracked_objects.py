@@ -48,14 +48,10 @@ class TrackedInstance:
         if not (distractor_aware and self.mask and self.motion):
             return
         if (outliers := self.motion.outliers(t, self.mask)) is not None and outliers.any():
-            cells = crop_and_resize(
-                outliers.astype(np.float32), frame.window, len(self.track.logits)
-            )
-            self.track.suppress(
-                torch.from_numpy(cv2.dilate(cells, np.ones((3, 3))) > 0).to(
-                    self.track.logits.device
-                )
-            )
+            logits = self.track.logits
+            cells = crop_and_resize(outliers.astype(np.float32), frame.window, len(logits))
+            cells = cv2.dilate(cells, np.ones((3, 3)))
+            self.track.suppress(torch.from_numpy(cells > 0).to(logits.device))
             self.mask = self.track.mask
         if self.mask and not self.motion.admits(t, image, self.mask):
             self.mask = None

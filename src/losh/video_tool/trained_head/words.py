@@ -248,9 +248,8 @@ def unseen(meant: Description, asked: Sequence[Description]) -> tuple[str, ...]:
     read = _single(
         x for some in entries if len(_options(some)) == 1 or _single(some) in wholes for x in some
     )
-    return tuple(
-        w for w in " ".join([*meant.own, *meant.denied]).split() if w in _single([w]) - read
-    )
+    words = " ".join([*meant.own, *meant.denied]).split()
+    return tuple(word for word in words if word in _single([word]) - read)
 
 
 def _options(entries: Sequence[str]) -> list[set[str]]:
