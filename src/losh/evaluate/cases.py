@@ -170,7 +170,7 @@ def choose(rows: list[ExpressionRow], count: int) -> list[tuple[str, ExpressionR
     }
     below = rows[: min(map(rows.index, groups["median"]), default=low)]
     # The table ranks videos by their means, and names each one's worst sentence.
-    video, qualities = attrgetter("video", "split"), defaultdict(list)
+    video, qualities = attrgetter("video", "split"), defaultdict[tuple, list[float]](list)
     for row in rows:
         qualities[video(row)].append(row.quality)
         qualities[_SENTENCE(row)].append(row.quality)

@@ -25,5 +25,6 @@ def complete_subject(subject: dict[str, Any]) -> None:
     """Add in place what an entry of an earlier subjects.json lacks."""
     choice = subject["choice"]
     if choice and choice.setdefault("uses_head", choice.get("pays")):
-        for scores in subject["splits"].values():  # it has only those of the model that answered
+        # It has only the scores of the model that answered.
+        for scores in filter(None, subject["splits"].values()):
             scores.setdefault("head", scores["trained"])
