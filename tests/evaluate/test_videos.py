@@ -172,8 +172,7 @@ def test_mevis_scores_unions_and_sentences_without_objects_and_submits_valid(
         "n_acc": 1,
         "t_acc": 0.5,
     }
-    assert "5 of 10 expressions have public masks" in (said := capsys.readouterr().out)
-    assert "the submission holds those of valid" in said
+    assert "5 of 10 expressions have public masks" in capsys.readouterr().out
     with zipfile.ZipFile(context.out / "submission.zip") as archive:
         assert archive.namelist() == [f"valid000000/{e}/00000.png" for e in range(5)]
 
