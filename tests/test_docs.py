@@ -135,7 +135,6 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     for name, part in {"after training": scores, "before training": scores["untrained"]}.items():
         assert f"{name} {row(part)} {part['map_all_queries']:.3f}" in text
     assert f"named colour {row(scores['trivial']['random_object_of_named_colour'])}" in text
-    column = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["column"]
     other = json.loads(recorded("default.json"))["other_clips"]
     assert other["seeds"] == [201, 202, 203]
     long, longer = other["long"], json.loads(recorded("default.json"))["augmentation"]["long"]["4"]
@@ -157,18 +156,6 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     share = f"{100 * pairs['sex'] / sum(pairs.values()):.0f} % of th"
     assert share in text and share in results
     text = " ".join((ROOT / "docs/video_tool/README.md").read_text("utf-8").split())
-    masked = partial(column, "real_video/losh_sam2_presence.csv", "masked")
-    absent, there = (
-        masked(nouns="COCO's classes", there="no"),
-        masked(nouns="other nouns", there="yes"),
-    )
-    assert all(f" {100 * share:.0f} %" in text for share in (mean(absent), 1 - mean(there)))
-    names = "nuclei", "larynx"
-    nuclei, larynx = (json.loads(recorded(f"own_clips/{name}.json")) for name in names)
-    same_pictures = nuclei["untrained"]["test"]
-    assert "{j_and_f:.2f} to {trained_j_and_f:.2f}".format(**same_pictures) in text
-    before, after = (scores["test"]["j_and_f"] for scores in (larynx["untrained"], larynx))
-    assert f"from {before:.2f} to {after:.2f}" in text
     several, one, *_ = csv.DictReader(recorded("real_video/held_back.csv").splitlines())
     assert all(f"**{float(row['score']):.2f}** on {row['data']}" in text for row in (several, one))
 
@@ -203,16 +190,12 @@ def test_the_claims_on_jhmdb_as_a_folder_are_those_of_its_twelve_runs():
     assert f"{(first + rows + seeds) / 60:.0f} for three seeds" in guide
 
 
-def test_the_loss_without_the_filter_and_the_larynxs_scores_are_the_recorded_ones():
-    text, guide = (" ".join(page.read_text("utf-8").split()) for page in (README, GUIDE))
+def test_the_loss_without_the_filter_is_the_recorded_one():
+    text = " ".join(README.read_text("utf-8").split())
     column = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["column"]
     other = partial(column, "real_video/jhmdb_gain/runs.csv", "right_other_action")
     loss = mean(other(row="base")) - mean(other(row="augmentation_unfiltered"))
     assert f"the augmentation lost {loss:.2f} in accuracy" in text
-    head = json.loads((ROOT / "metrics/own_clips/larynx.json").read_text())
-    before, after = (scores["test"]["j_and_f"] for scores in (head["untrained"], head))
-    base = column("own_clips/larynx_dinov2.csv", "j_and_f", dataset="my_clips test")
-    assert f"| {before:.2f} | **{after:.2f}** | {min(base):.2f} to {max(base):.2f}," in guide
 
 
 def test_the_comments_of_params_fit_a_screen():

@@ -22,6 +22,7 @@ from losh.core.params.datasets import published_kinds
 from losh.core.params.write import PARAMS, generated
 from losh.core.recipes import TEMPLATE, TEMPLATE_SUMMARY, recipe_files
 from losh.data.datasets import published
+from losh.evaluate.bootstrap import FEWEST_CLIPS
 
 ROOT = Path(__file__).resolve().parents[2]
 BLOCK = re.compile(r"^(<!-- table: (\w+) -->\n).*?^(<!-- end -->)", re.MULTILINE | re.DOTALL)
@@ -102,12 +103,11 @@ def recipes() -> str:
     for path in (path for path in every if str(path) in known):
         text = (ROOT / path).read_text(encoding="utf-8")
         what = text.partition("\n")[0].lstrip("# ")
-        score = re.search(r"^# Published: (?!none)(.*)", text, re.MULTILINE)
         link = f"[`{path.stem}`](../../{path})"
         what = TEMPLATE_SUMMARY if path.stem == TEMPLATE else what
-        folders.setdefault(path.parent, []).append([link, what, score[1] if score else ""])
+        folders.setdefault(path.parent, []).append([link, what])
     return "\n\n".join(
-        f"## `{folder}/`\n\n" + table("recipe | what it does | published", rows)
+        f"## `{folder}/`\n\n" + table("recipe | what it does", rows)
         for folder, rows in folders.items()
     )
 
@@ -147,6 +147,8 @@ def videos() -> str:
 
 
 def _interval(group: list[list[dict[str, str]]]) -> str:
+    if len(group) < FEWEST_CLIPS:
+        return "too few videos"
     scores = [[(float(row["j"]) + float(row["f"])) / 2 for row in video] for video in group]
     draw = random.Random(0)
     samples = (draw.choices(scores, k=len(scores)) for _ in range(2000))
@@ -157,7 +159,8 @@ def _interval(group: list[list[dict[str, str]]]) -> str:
 def held_back() -> str:
     """List the scores of `losh_sam2` on data on which nothing was tuned."""
     rows = recorded("real_video/held_back.csv")
-    return table(" | ".join(rows[0]), (row.values() for row in rows))
+    shown = "data", "sentences", "measure", "score"
+    return table(" | ".join(shown), ([row[key] for key in shown] for row in rows))
 
 
 def presence() -> str:
@@ -421,7 +424,12 @@ def own_clips() -> str:
         " nuclei,\nmisses {missed_objects} and adds {false_objects} false ones."
     )
     head = "test J&F | labelled training frames | `losh_sam2` | trained"
-    return f"{table(head, rows, digits=2)}\n\n{counts.format(**whole)}"
+    sgmg = column("own_clips/larynx_dinov2.csv", "j_and_f", dataset="my_clips test")
+    other = (
+        f"On the larynx, `my_clips_dinov2` without LoSh has {min(sgmg):.2f} to {max(sgmg):.2f} "
+        "(three seeds, trained only on frames that show the object)."
+    )
+    return f"{table(head, rows, digits=2)}\n\n{counts.format(**whole)}\n{other}"
 
 
 def pages() -> dict[Path, str]:
