@@ -41,6 +41,21 @@ _CONTROLS = {
 """The same of those that were scored on the test half alone."""
 _DECIDING = "right_same_action", "right_other_action"
 _GAIN = "real_video/jhmdb_gain"
+_FAMILIES = {
+    r"published/.*_a2d_sentences": "Train on A2D-Sentences.",
+    r"published/.*_a2d_to_jhmdb": "Train on A2D-Sentences, and also score JHMDB-Sentences.",
+    r"published/.*_refer_youtube_vos": "Train on Refer-YouTube-VOS.",
+    r"published/.*_to_davis": "Train on Refer-YouTube-VOS, and also score Refer-DAVIS17.",
+    r"published/.*_joint": "Train on Refer-YouTube-VOS and RefCOCO/+/g jointly.",
+    r"published/.*_pretrain_refcoco": "Pretrain on RefCOCO, RefCOCO+ and RefCOCOg.",
+    r"published/.*_scratch": "Train on the named dataset, without pretraining on RefCOCO.",
+    r"no_training/score_.*": "Score a released checkpoint on the named dataset alone.",
+    r"no_training/zero_shot_.*": "Score Grounded SAM 2 on the named dataset.",
+    r"development/losh_jhmdb.*_dev": (
+        "For making choices: train on 3/4 of JHMDB's dev half, and score its other source videos."
+    ),
+}
+"""Recipes that differ only in what their names say share a row: their paths -> what they do."""
 
 
 def table(head: str, rows: Iterable[Iterable[Any]], digits: int = 3) -> str:
@@ -97,24 +112,31 @@ def _help(name: str, command: Any, listed: dict[str, list[tuple[str, str]]]) -> 
 
 def recipes() -> str:
     """List the recipes that git knows, by folder."""
-    folders: dict[Path, list[list[str]]] = {}
+    folders: dict[Path, dict[str, list[str]]] = {}
     known = git("ls-files", "recipes").splitlines()
     every = (file.relative_to(ROOT) for file in recipe_files(ROOT / "recipes").values())
     for path in (path for path in every if str(path) in known):
-        text = (ROOT / path).read_text(encoding="utf-8")
-        what = text.partition("\n")[0].lstrip("# ")
-        link = f"[`{path.stem}`](../../{path})"
-        what = TEMPLATE_SUMMARY if path.stem == TEMPLATE else what
-        folders.setdefault(path.parent, []).append([link, what])
+        links = folders.setdefault(path.parent, {}).setdefault(_what_recipe_does(path), [])
+        links.append(f"[`{path.stem}`](../../{path})")
     return "\n\n".join(
-        f"## `{folder}/`\n\n" + table("recipe | what it does", rows)
+        f"## `{folder}/`\n\n"
+        + table("recipe | what it does", ([", ".join(links), what] for what, links in rows.items()))
         for folder, rows in folders.items()
     )
 
 
+def _what_recipe_does(path: Path) -> str:
+    if path.stem == TEMPLATE:
+        return TEMPLATE_SUMMARY
+    for pattern, what in _FAMILIES.items():
+        if re.fullmatch(pattern, f"{path.parent.name}/{path.stem}"):
+            return what
+    return (ROOT / path).read_text(encoding="utf-8").partition("\n")[0].lstrip("# ")
+
+
 def files() -> str:
-    """List what to download for each published dataset."""
-    rows = []
+    """List what to download for each published dataset; datasets with one download share a row."""
+    kinds: dict[tuple[str, str, str], list[str]] = {}
     for kind in published_kinds():
         sources: dict[tuple[str, bool], list[str]] = {}
         for file in import_module(f"{published.__name__}.{kind}").Reader.files:
@@ -122,7 +144,9 @@ def files() -> str:
             name = f"`{file.file}`" + " (optional)" * file.optional
             sources.setdefault((page, bool(file.url)), []).append(name)
         for (page, is_fetched), names in sources.items():
-            rows.append([f"`{kind}`", ", ".join(names), page, "yes" if is_fetched else "no"])
+            download = ", ".join(names), page, "yes" if is_fetched else "no"
+            kinds.setdefault(download, []).append(f"`{kind}`")
+    rows = ([", ".join(named), *download] for download, named in kinds.items())
     return table("`kind` | files | from | direct link known", rows)
 
 
