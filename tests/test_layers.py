@@ -148,7 +148,7 @@ def test_the_stages_use_change_tracking_through_a_small_interface():
         "cache_users": "note_experiment",
         "code": "TOOL imported_code",
         "digests": "files_below remembered",
-        "dvc_files": "STAGES locked_outs locked_params locked_stages project_params",
+        "dvc_files": "STAGES locked_outs locked_params locked_stages md5_of project_params",
         "loaded_files": "listen",
         "ast_digest": "code_digest",
     }

@@ -1,6 +1,5 @@
 """Refuse data of other parameters or source files: outside DVC, nothing reruns a stage."""
 
-import hashlib
 import sys
 from collections.abc import Iterator
 from contextlib import chdir, suppress
@@ -12,7 +11,7 @@ from pydantic import BaseModel, ValidationError
 from losh.core.dotted import ABSENT, edits, value_at
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.no_effect import unread_keys
-from losh.core.reuse.dvc_files import locked_outs, locked_params, locked_stages
+from losh.core.reuse.dvc_files import locked_outs, locked_params, locked_stages, md5_of
 from losh.core.runtime.files import read_json, sha256_of
 from losh.data.download.versions import SEEN, version_of
 from losh.data.train_data import TrainingPart, artefact_files
@@ -99,11 +98,11 @@ def _is_recorded(stages: dict[str, Any], root: Path, names: list[str]) -> bool:
     """Whether dvc.lock describes these data. `git checkout` changes only the lock."""
     outs = {path: md5 for path, (_, md5) in locked_outs(stages).items()}
     stage, path = stages["train_data"], root / "train_data.json"
-    if not path.is_file() or _md5(path) not in [out.get("md5") for out in stage["outs"]]:
+    if not path.is_file() or md5_of(path) not in [out.get("md5") for out in stage["outs"]]:
         return False
     for name in names:  # train_data.json says nothing of test data
         table = artefact_files(name, root)["short_text"]
-        if table.is_file() and outs.get(f"data/short_text/{name}.csv") not in (None, _md5(table)):
+        if table.is_file() and outs.get(f"data/short_text/{name}.csv") not in (None, md5_of(table)):
             return False
         runs = (stages.get(f"{one}@{name}", {}) for one in ("extract_frames", "parse_text"))
         read = {(dep["path"], dep.get("md5")) for run in runs for dep in run.get("deps", ())}
@@ -119,10 +118,6 @@ def _has_digests(name: str, root: Path, known: dict[str, str], validates: bool) 
     if all(sha256_of(path) == known[part] for part, path in files.items()):
         return True  # earlier releases digested whole files
     return TrainingPart.of(name, root, validates).clip_digests().items() <= known.items()
-
-
-def _md5(path: Path) -> str:
-    return hashlib.md5(path.read_bytes(), usedforsecurity=False).hexdigest()
 
 
 def _require_same_source(params: Params, root: Path, name: str) -> None:

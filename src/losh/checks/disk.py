@@ -1,6 +1,5 @@
 """The part of the stage check that says how much disk a run needs, and refuses one without it."""
 
-import hashlib
 import shutil
 from collections import Counter
 from collections.abc import Iterator
@@ -16,6 +15,7 @@ from losh.core.reuse.dvc_files import (
     locked_outs,
     locked_params,
     locked_stages,
+    md5_of,
     project_params,
 )
 from losh.core.reuse.video_cache import release_items, settings_mark
@@ -182,6 +182,6 @@ class _DueStages:
             path, maker = Path(dep["path"]), self.makers.get(dep["path"], "check")
             if maker != "check" and self(maker):
                 return True
-            if path.is_file() and hashlib.md5(path.read_bytes()).hexdigest() != dep.get("md5"):
+            if path.is_file() and md5_of(path) != dep.get("md5"):
                 return True
         return not all(Path(out["path"]).exists() for out in stage.get("outs", ()))

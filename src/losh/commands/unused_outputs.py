@@ -7,7 +7,6 @@ dvc.lock shows which outputs were this checkout's. What nothing shows to be ours
 out of each version of dvc.lock takes seconds.
 """
 
-import hashlib
 import os
 import re
 from collections.abc import Iterable, Iterator
@@ -16,7 +15,7 @@ from pathlib import Path
 
 from losh.core.reuse.cache_users import Experiment, noted_checkouts, noted_experiments
 from losh.core.reuse.digests import COPIES
-from losh.core.reuse.dvc_files import cached_file, dvc_cache, quick_yaml
+from losh.core.reuse.dvc_files import cached_file, dvc_cache, md5_of, quick_yaml
 from losh.core.reuse.run_cache import Run, cached_runs, has_params
 from losh.core.runtime.git import git
 from losh.core.runtime.layout import PARAMS, SCRATCH
@@ -50,7 +49,7 @@ def find_unused() -> Unused:
         UserError: git cannot list the commits of this checkout, or of one that shares the cache.
     """
     runs = [quick_yaml(path.read_text("utf-8")) for path in cached_runs()]
-    models = {file.parent: _md5(file) for file in sorted(SCRATCH.glob(f"train/*/{LAST}"))}
+    models = {file.parent: md5_of(file) for file in sorted(SCRATCH.glob(f"train/*/{LAST}"))}
     commits = _every_commit()
     failed, removed = _failed_and_removed(commits)
 
@@ -198,8 +197,3 @@ def _with_contents(hashes: Iterable[str]) -> set[str]:
         if listing.is_file():
             found.update(re.findall(r'"md5": ?"(\w+)"', listing.read_text("utf-8")))
     return found
-
-
-def _md5(path: Path) -> str:
-    with path.open("rb") as file:
-        return hashlib.file_digest(file, "md5").hexdigest()

@@ -5,7 +5,6 @@ A run that was refused, stopped or given a stage's name leaves the scores of the
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Iterator
 from copy import deepcopy
 from pathlib import Path
@@ -16,7 +15,7 @@ from ruamel.yaml import YAMLError
 from losh.core.configuration import add_defaults, parse_yaml
 from losh.core.dotted import edits
 from losh.core.params.no_effect import unread_keys
-from losh.core.reuse.dvc_files import locked_outs, locked_params, locked_stages
+from losh.core.reuse.dvc_files import locked_outs, locked_params, locked_stages, md5_of
 from losh.core.reuse.watching import OUTPUTS
 from losh.core.runtime.git import git, text_at
 
@@ -49,7 +48,7 @@ class Provenance:
         if stage not in self.stages:
             return f"{stage} has not run" if "train" in self.stages else ""
         scores = (text_at(self.commit, path, self.root) or "").encode()
-        if hashlib.md5(scores, usedforsecurity=False).hexdigest() != self._digest(path):
+        if md5_of(scores) != self._digest(path):
             return f"{path} is not the file that dvc.lock records"
         return next(self._faults(stage, dataset, set()), "")
 

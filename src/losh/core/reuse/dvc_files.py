@@ -1,5 +1,7 @@
 """Read dvc.yaml and dvc.lock without the second that importing DVC takes."""
 
+import hashlib
+import io
 import re
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -143,6 +145,12 @@ def quick_yaml(text: str) -> dict[str, Any]:
 def dvc_cache() -> Path:
     """Return the folder of DVC's cache."""
     return _cache_of(Path.cwd())
+
+
+def md5_of(content: Path | bytes) -> str:
+    """Return DVC's hash of a file, or of its contents."""
+    with content.open("rb") if isinstance(content, Path) else io.BytesIO(content) as file:
+        return hashlib.file_digest(file, lambda: hashlib.md5(usedforsecurity=False)).hexdigest()
 
 
 def cached_file(md5: str) -> Path:

@@ -6,7 +6,6 @@ the command and the data, then checks the outputs out. An entry that it cannot u
 the stage runs.
 """
 
-import hashlib
 import json
 import os
 from collections.abc import Collection, Iterable
@@ -20,6 +19,7 @@ from losh.core.reuse.dvc_files import (
     cached_file,
     dvc_cache,
     locked_stages,
+    md5_of,
     project_params,
     quick_yaml,
     write_to_cache,
@@ -39,8 +39,10 @@ def enter_equal_runs(stages: Iterable[StageCode]) -> None:
     cached, values = [one.read_text("utf-8", "replace") for one in cached_runs()], project_params()
     for code in stages:
         digest = f"{CODE_DIGESTS}/{code.stage}.json"
-        program = _md5(Path(digest).read_bytes()) if Path(digest).is_file() else ""
-        today = {dep: _md5_of(dep, files) for dep, files in code.files_of(code.code_deps()).items()}
+        program = md5_of(Path(digest)) if Path(digest).is_file() else ""
+        today = {
+            dep: _hash_of_dep(dep, files) for dep, files in code.files_of(code.code_deps()).items()
+        }
         runs = [run for lock in locks for run in lock.values()]
         for run in [*runs, *(quick_yaml(text) for text in cached if program in text)]:
             then = {dep["path"]: dep.get("md5") for dep in run.get("deps", ())}
@@ -73,17 +75,13 @@ def _with_params(run: Run, values: dict[str, Any]) -> Run:
     return run | {"params": run["params"] | {PARAMS.name: {k: value_at(values, k) for k in keys}}}
 
 
-def _md5_of(dep: str, files: dict[str, Path]) -> str:
+def _hash_of_dep(dep: str, files: dict[str, Path]) -> str:
     """Hash a file, or a folder with these files, as DVC does."""
     if dep in files:
-        return _md5(files[dep].read_bytes())
+        return md5_of(files[dep])
     inside = sorted((os.path.relpath(name, dep), path) for name, path in files.items())
-    listing = [{"md5": _md5(path.read_bytes()), "relpath": name} for name, path in inside]
-    return f"{_md5(json.dumps(listing).encode())}.dir"
-
-
-def _md5(content: bytes) -> str:
-    return hashlib.md5(content, usedforsecurity=False).hexdigest()
+    listing = [{"md5": md5_of(path), "relpath": name} for name, path in inside]
+    return f"{md5_of(json.dumps(listing).encode())}.dir"
 
 
 def _enter(run: Run) -> None:
@@ -96,7 +94,7 @@ def _enter(run: Run) -> None:
         # Git holds the metrics, so `dvc pull` does not bring them into the cache.
         if out["path"].endswith(".json") and not cached_file(out["md5"]).exists():
             for commit in (None, "HEAD"):
-                if _md5(content := (text_at(commit, out["path"]) or "").encode()) == out["md5"]:
+                if md5_of(content := (text_at(commit, out["path"]) or "").encode()) == out["md5"]:
                     write_to_cache(cached_file(out["md5"]), content)
     folder = dvc_cache() / "runs" / key[:2] / key
     if not folder.exists() and all(cached_file(out["md5"]).exists() for out in run["outs"]):

@@ -1,7 +1,6 @@
 """Watch a running stage: record what it reads, and refuse its result after an edit meanwhile."""
 
 import contextlib
-import hashlib
 import os
 import re
 import sys
@@ -22,6 +21,7 @@ from losh.core.reuse.code import HARMLESS, OF_A_BASE
 from losh.core.reuse.dvc_files import (
     STAGES,
     cached_file,
+    md5_of,
     resolved_entry,
     stage_definitions,
     write_to_cache,
@@ -126,7 +126,7 @@ def _update_digest(code: StageCode, path: Path) -> None:
     code.write_digest()
     if (content := path.read_bytes()) != checked:
         with contextlib.suppress(OSError):  # `dvc checkout` replaces only what the cache holds
-            write_to_cache(cached_file(hashlib.md5(content).hexdigest()), content)
+            write_to_cache(cached_file(md5_of(content)), content)
 
 
 def _no_inputs(stage: str, values: dict[str, Any]) -> list[str]:
