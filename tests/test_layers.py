@@ -141,8 +141,9 @@ def test_the_stages_use_change_tracking_through_a_small_interface():
     assert {module: " ".join(sorted(names)) for module, names in used.items()} == {
         "cache_key": "CacheKey cache_key changed_files library_versions may_reuse must_recompute "
         "say_reused",
-        "video_cache": "VideoCache gather_output note_settings prune_items row_of settings_mark "
-        "shared_items",
+        "video_cache": "VideoCache gather_output note_settings settings_mark",
+        "items": "keep_note read_item row_of write_item",
+        "store": "note_output prune_items shared_items",
         "watching": "OUTPUTS RESUME resume_value watched",
         "added_files": "INDEXED added_digests",
         "cache_users": "note_experiment",

@@ -14,6 +14,8 @@ from fixtures.dataset_fixtures import one_line_error
 
 from losh.commands.disk import show_disk
 from losh.core.reuse.cache_users import note_checkout, note_experiment
+from losh.core.reuse.items import read_item, write_item
+from losh.core.reuse.store import note_output, shared_items
 from losh.core.runtime.git import require_collectable, require_tracked
 
 FAILED = "refs/exps/celery/failed"
@@ -28,6 +30,7 @@ def git(*words):
 def project(tmp_path, monkeypatch):
     (root := tmp_path / "first").mkdir()
     monkeypatch.chdir(root)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     Path(".dvc").mkdir()
     Path(".dvc/config").touch()
     Path(".gitignore").write_text("/.dvc/*\n!/.dvc/config\n/scratch\n/data\n")
@@ -92,6 +95,50 @@ def test_a_removed_experiment_is_listed_and_removed_and_an_uncommitted_run_stays
     said = capsys.readouterr().out
     assert said.index("data/model") < said.index("scratch/train/1") < said.index("freed")
     assert survive(*uncommitted, Path("scratch/train/0"))
+
+
+def item(folder, name, is_output=True):
+    (file := folder / f"{name}.bin").write_text(name)
+    write_item(file, {})
+    note_output(folder, [file] * is_output)
+    return file
+
+
+@pytest.mark.parametrize("link", [os.link, os.symlink])
+@pytest.mark.parametrize("place", ["compute_features/frames/a", "compute_flow/d"])
+def test_items_stay_only_in_an_output_the_cache_or_a_stopped_run(place, link, capsys):
+    with shared_items(Path("scratch", place)) as folder:
+        linked, cached, _ = (item(folder, name) for name in ("linked", "cached", "replaced"))
+    with pytest.raises(KeyboardInterrupt), shared_items(folder):
+        stopped = item(folder, "stopped", is_output=False)
+        (folder / "mark").touch()
+        raise KeyboardInterrupt
+    with experiment("tmp1", pytest.MonkeyPatch()), shared_items(Path("scratch", place)):
+        pass
+    Path("data/features/d/videos").mkdir(parents=True)
+    link(linked.absolute(), "data/features/d/videos/a.bin")
+    stored("cached")
+    show_disk(free=True)
+    assert {file.stem for file in folder.iterdir()} == {"linked", "cached", "stopped", "mark"}
+    assert [*map(read_item, (linked, cached, stopped))] == [{}] * 3
+    assert f"to remove: the finished work in scratch/{place[:12]}" in capsys.readouterr().out
+
+
+def test_merged_items_stay_while_the_cache_has_their_file():
+    _, merged = stored("all sentences")
+    with shared_items(Path("scratch/compute_features/text/a")) as folder:
+        note_output(folder, [one := item(folder, "one", is_output=False)], merged_into=merged)
+    assert survive(one)
+    merged.unlink()
+    assert not survive(one, folder)
+
+
+@pytest.mark.parametrize("place", ["evaluate/scored/a", "download/d", "find_candidates/d"])
+def test_masks_scans_and_searches_are_freed(place):
+    with shared_items(Path("scratch", place)) as folder:
+        file = item(folder, "one", is_output=False)
+    (prepared := Path("scratch/score/d.1")).mkdir(parents=True)
+    assert not survive(file, prepared) and not [*folder.parent.iterdir()]
 
 
 @pytest.mark.parametrize(("answer", "stays"), [("", True), ("y", False)])

@@ -64,7 +64,7 @@ def test_only_a_damaged_batch_is_predicted_again(untrained, passes):
     whole, needed = score(untrained, batch_size=2), passes.copy()
     masks = stop_after(3, untrained, batch_size=2)
     second = masks[1]
-    for part in {*second.parent.glob("*.zip")} - {*masks} | {second}:  # with all scores
+    for part in {*second.parent.glob("*.json")} - {*masks} | {second}:  # with all scores
         part.write_bytes(part.read_bytes()[:-30])
     passes.clear()
     assert score(untrained, batch_size=2) == whole

@@ -157,7 +157,7 @@ def test_other_test_data_give_the_same_model_metrics_and_run_folder(base, tmp_pa
 def test_other_features_of_a_training_sentence_count(tmp_path, monkeypatch):
     params = folder_params(**save_frozen_encoders(tmp_path))
     before = FIRST.prepare(tmp_path, monkeypatch, params)
-    monkeypatch.setattr("losh.train.features.compute.is_whole", lambda _: False)
+    shutil.rmtree(tmp_path / "scratch/compute_features/text")
     monkeypatch.setattr(TextTower, "encode", lambda *_: torch.ones(3, 8).half())
     after = FIRST.prepare(tmp_path, monkeypatch, params)
     assert {part for part, _ in before["d"].items() ^ after["d"].items()} == {"features"}

@@ -12,7 +12,8 @@ from losh.checks.models import is_flow_file
 from losh.core.params import Params
 from losh.core.params.flow import FLOW_CHECKPOINTS
 from losh.core.reuse.cache_key import LIBRARIES, StageCode, library_versions
-from losh.core.runtime.files import fingerprint, read_json, resolve_in_repo, write_json
+from losh.core.reuse.items import keep_note, read_item
+from losh.core.runtime.files import fingerprint, resolve_in_repo
 from losh.core.runtime.layout import SCRATCH
 from losh.core.stage.recovery_hints import uncommitted_values
 from losh.errors import UserError
@@ -53,9 +54,8 @@ def build_networks(params: Params, codes: dict[str, StageCode], weights: Any) ->
 def _once(build: Callable[[], list[str]], code: StageCode, *inputs: Any) -> list[str]:
     name = fingerprint(code.for_dvc(), library_versions(*LIBRARIES), inputs)
     path = resolve_in_repo(SCRATCH / "check") / f"{name}.json"
-    with suppress(UserError):
-        return list(read_json(path, "dvc repro check"))
-    write_json(path, notes := build())
+    if (notes := read_item(path)) is None:
+        keep_note(path, notes := build())
     return notes
 
 

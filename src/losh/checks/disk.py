@@ -3,7 +3,6 @@
 import shutil
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -18,17 +17,17 @@ from losh.core.reuse.dvc_files import (
     md5_of,
     project_params,
 )
-from losh.core.reuse.video_cache import release_items, settings_mark
+from losh.core.reuse.store import item_folders, release_items
+from losh.core.reuse.video_cache import settings_mark
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.layout import SCRATCH
+from losh.core.runtime.locks import size_of
 from losh.core.runtime.machine import whole_number
 from losh.errors import DISKS, UserError, disk_of
 from losh.train.saved_runs import LAST
 
 QUIET = 1e9
 """Bytes below which a run that fits says nothing."""
-SHARED = ("extract_frames", "compute_flow", "find_candidates")
-"""The stages whose items of experiments stay in scratch/."""
 PREPARED = ("download", "extract_frames", "compute_flow", "compute_features")
 
 
@@ -47,9 +46,8 @@ def check_disk(params: Params, data: Path = Path("data")) -> None:
     Raises:
         UserError: a disk has less room than the estimate, unless LOSH_DISK_CHECK is 0.
     """
-    for stage in SHARED:
-        for folder in resolve_in_repo(SCRATCH / stage).glob("[!.]*"):
-            release_items(folder, dvc_cache)
+    for folder in item_folders():
+        release_items(folder)
     refuses = whole_number("LOSH_DISK_CHECK", least=0) != 0
     by_disk: dict[Path, Counter[str]] = {}
     for need in _needs(params, data, SCRATCH):
@@ -120,7 +118,7 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
         if due(f"compute_features@{name}") and sizes.features:
             # Which folder serves this run only the stage can tell; it checks the room again.
             folders = resolve_in_repo(scratch / "compute_features" / "frames").glob("[!.]*")
-            finished = max(map(_size_of, folders), default=0)
+            finished = max(map(size_of, folders), default=0)
             out = data / "features" / name
             yield from output("features", sizes.features, "compute_features", finished, out)
     if trains:
@@ -136,7 +134,7 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
         work = resolve_in_repo(scratch / "train")
         stopped = [folder for folder in work.glob("[!.]*") if not (folder / LAST).exists()]
         yield _Need("model", model, work)
-        yield _Need("training state", state - max(map(_size_of, stopped), default=0), work)
+        yield _Need("training state", state - max(map(size_of, stopped), default=0), work)
         if disk_of(data) != disk_of(work):  # until DVC has taken it
             yield _Need("model in data/", model, data)
         if disk_of(data) != disk_of(dvc_cache()):
@@ -149,12 +147,6 @@ def _finished_videos(items: Path, stage: str, section: Section) -> int:
         return 0
     mark = f".{settings_mark(stage, section, items.name)}."
     return len({path.name.partition(mark)[0] for path in items.glob(f"*{mark}*.json")})
-
-
-def _size_of(folder: Path) -> int:
-    with suppress(OSError):  # another experiment is at work there
-        return sum(path.stat().st_size for path in folder.iterdir())
-    return 0
 
 
 class _DueStages:

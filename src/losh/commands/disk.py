@@ -1,4 +1,4 @@
-"""`losh disk`: show what takes space, and free that of removed experiments."""
+"""`losh disk`: show what takes space, and free what nothing holds."""
 
 import os
 import sys
@@ -8,13 +8,14 @@ from pathlib import Path
 import typer
 from tabulate import tabulate
 
-from losh.checks.disk import SHARED, as_size
+from losh.checks.disk import as_size
 from losh.commands.unused_outputs import Unused, find_unused
+from losh.core.reuse.added_files import INDEXED
 from losh.core.reuse.digests import COPIES
 from losh.core.reuse.dvc_files import cached_file, dvc_cache
-from losh.core.reuse.video_cache import release_items
-from losh.core.runtime.layout import SCRATCH
-from losh.core.runtime.locks import keep_newest
+from losh.core.reuse.store import item_folders, release_items, remove_files, unheld_files
+from losh.core.runtime.layout import SCRATCH, user_cache
+from losh.core.runtime.locks import keep_newest, locked
 from losh.errors import UserError
 from losh.train.saved_runs import LAST
 
@@ -23,7 +24,7 @@ def show_disk(free: bool = False, own_cache: bool = False, yes: bool = False) ->
     """Print the sizes of DVC's cache and of scratch/.
 
     Args:
-        free: first list what `find_unused` finds, and remove it.
+        free: first list what `find_unused` and `unheld_files` find, and remove it.
         own_cache: no other project uses DVC's cache, although it lies outside this one.
         yes: do not ask first, as is done on a terminal.
 
@@ -41,28 +42,32 @@ def show_disk(free: bool = False, own_cache: bool = False, yes: bool = False) ->
     rows = [(as_size(size), name) for name, size in sizes.items() if size >= 50_000]
     print(tabulate([*rows, (as_size(sum(sizes.values())), "in all")], tablefmt="plain"))
     print("\nA file that scratch/ shares with the cache counts for the cache.")
+    outside = as_size(_size_below(user_cache(), set()))
+    print(f"{user_cache()} has {outside} more, of all projects. Delete it whenever nothing runs.")
     if not free:
         print("To free an experiment's space: `dvc exp remove NAME && losh disk --free`")
 
 
 def _sizes() -> dict[str, int]:
-    seen = set[tuple[int, int]]()
-
-    def size_of(folder: Path) -> int:
-        total = 0
-        for file in (Path(at, name) for at, _, names in os.walk(folder) for name in names):
-            with suppress(FileNotFoundError):
-                status = file.lstat()
-                if (identity := (status.st_dev, status.st_ino)) not in seen:
-                    seen.add(identity)
-                    total += status.st_size
-        return total
-
-    sizes = {f"{os.path.relpath(dvc_cache())}: DVC's cache": size_of(dvc_cache())}
+    folders = {f"{os.path.relpath(dvc_cache())}: DVC's cache": dvc_cache()}
     for folder in sorted(SCRATCH.glob("train/[!.]*")):
         state = "a finished" if (folder / LAST).exists() else "an unfinished"
-        sizes[f"{folder}: {state} training"] = size_of(folder)
-    return sizes | {str(folder): size_of(folder) for folder in sorted(SCRATCH.glob("[!.]*"))}
+        folders[f"{folder}: {state} training"] = folder
+    folders |= {str(folder): folder for folder in sorted(SCRATCH.glob("[!.]*"))}
+    seen = set[tuple[int, int]]()
+    return {name: _size_below(folder, seen) for name, folder in folders.items()}
+
+
+def _size_below(folder: Path, seen: set[tuple[int, int]]) -> int:
+    """Count the bytes of the files whose device and inode are not `seen` yet, and add those."""
+    total = 0
+    for file in (Path(at, name) for at, _, names in os.walk(folder) for name in names):
+        with suppress(FileNotFoundError):
+            status = file.lstat()
+            if (identity := (status.st_dev, status.st_ino)) not in seen:
+                seen.add(identity)
+                total += status.st_size
+    return total
 
 
 def _require_sole_use(own_cache: bool) -> None:
@@ -79,20 +84,40 @@ def _require_sole_use(own_cache: bool) -> None:
 def _free(own_cache: bool, ask: bool) -> None:
     unused = find_unused()
     _list(unused)
-    if unused.outputs and ask:
+    leaving, outputs = set[str]().union(*unused.outputs.values()), _output_files()
+    kinds = {
+        folder.relative_to(Path.cwd() / SCRATCH).parts[0]
+        for folder in item_folders()
+        if unheld_files(folder, outputs, leaving)
+    }
+    for kind in sorted(kinds):
+        print(f"to remove: the finished work in {SCRATCH / kind} that no output holds")
+    prepared = [*SCRATCH.glob("score/*/")]
+    if prepared:
+        print(f"to remove: the frames that `losh score` has prepared in {SCRATCH / 'score'}")
+    if (leaving or kinds or prepared) and ask:
         if not typer.confirm("Remove these?"):
             return
         # A run may have begun, or ended, while the question was open.
         _require_sole_use(own_cache)
-        if find_unused() != unused:
+        if find_unused() != unused or _output_files() != outputs:
             raise UserError("the project has changed meanwhile", "Run `losh disk --free` again")
-    keep_newest(unused.trainings, 0)
-    for hashes in unused.outputs.values():
-        for md5 in hashes:
-            cached_file(md5).unlink(missing_ok=True)
-    for stage in SHARED:
-        for folder in SCRATCH.glob(f"{stage}/[!.]*"):
-            release_items(folder, dvc_cache)
+    keep_newest([*unused.trainings, *prepared], 0)
+    for md5 in leaving:
+        cached_file(md5).unlink(missing_ok=True)
+    for folder in item_folders():
+        release_items(folder)
+        with locked(folder) as is_free:
+            if is_free:
+                remove_files(folder, unheld_files(folder, outputs, leaving))
+                if not any(folder.iterdir()):  # it would count among the newest
+                    keep_newest([folder], 0)
+
+
+def _output_files() -> set[tuple[int, int]]:
+    """Return the device and inode of each file in the outputs that are made of items."""
+    files = (file for kind in INDEXED for file in Path("data", kind).glob("*/**/*"))
+    return {(status.st_dev, status.st_ino) for status in map(os.stat, filter(Path.is_file, files))}
 
 
 def _list(unused: Unused) -> None:

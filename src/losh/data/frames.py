@@ -17,13 +17,8 @@ from losh.core.media.images import VOID, decode_image
 from losh.core.media.masks import Rle, area
 from losh.core.media.windows import window_around
 from losh.core.params import FramesParams
-from losh.core.reuse.video_cache import (
-    VideoCache,
-    gather_output,
-    note_settings,
-    settings_mark,
-    shared_items,
-)
+from losh.core.reuse.store import prune_items, shared_items
+from losh.core.reuse.video_cache import VideoCache, gather_output, note_settings, settings_mark
 from losh.core.runtime.files import (
     add_to_zip,
     atomic_write,
@@ -86,14 +81,14 @@ def _extract(
         name, protocol = video.video, reader.protocol_of(video.split)
         mark = fingerprint(protocol, str(video).replace(root, ""), versions[name])
         packed[name] = items / f"{quoted(name)}.{settings}.{mark}.zip"
-    results = cache.rows(packed)
+    tasks = [_Task(video, packed[video.video]) for video in videos]
+    missing = [task for task in tasks if not cache.is_finished(task.target)]
     check = partial(_stop_at_fault, params, root)
-    for row in results.values():
+    for row in cache.rows.values():
         check(row)
-    missing = [_Task(video, packed[video.video]) for video in videos if video.video not in results]
     work = partial(_pack_or_explain, raw, params)
-    computed = cache.compute(work, missing, len(videos), WorkerRequirements(), check=check)
-    results.update(zip((task.video.video for task in missing), computed, strict=True))
+    cache.compute(work, missing, len(videos), WorkerRequirements(), check=check)
+    results = {name: cache.rows[item] for name, item in packed.items()}
     skipped = [(name, why) for name in packed for why in _faults(results[name], root)]
     rows = {name: results[name] for name in packed if isinstance(results[name], dict)}
     clamped = []
@@ -112,7 +107,7 @@ def _extract(
     if reader.kind != "folder":  # whose instances a user names
         _note_unnamed(reader.name, rows)
     cache.link({name: packed[name] for name in rows}, ".zip")
-    cache.prune(packed[name] for name in rows)
+    prune_items(items, (packed[name] for name in rows))
     index = {
         "name": reader.name,
         "kind": reader.kind,

@@ -195,7 +195,7 @@ def _write_masks(setup: DatasetSetup, parts: list[Path]) -> None:
     """Join the masks of all processes' scored batches and videos in masks.zip, if asked."""
     (setup.out / MASKS_ZIP).unlink(missing_ok=True)  # DVC removes it, torchrun does not
     if setup.params.write_masks and parts:
-        merge_submissions(parts, setup.out / MASKS_ZIP)
+        merge_submissions([x for x in parts if x.suffix == ".zip"], setup.out / MASKS_ZIP)
 
 
 def _say_reused(name: str, title: str, total: int, scores: int, masks: int) -> None:

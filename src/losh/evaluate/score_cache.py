@@ -1,26 +1,23 @@
 """Each model's masks and their scores, by video or batch, kept in scratch/evaluate."""
 
-import json
 import os
-import shutil
 import zipfile
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext, suppress
-from dataclasses import dataclass, field, is_dataclass
-from itertools import accumulate
+from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from losh.core.reuse.cache_key import must_recompute
+from losh.core.reuse.items import read_item, row_of, write_item
+from losh.core.reuse.store import shared_items
 from losh.core.runtime.distributed import Processes, require_shared_folder
 from losh.core.runtime.files import add_to_zip, atomic_write, fingerprint, resolve_in_repo
-from losh.core.runtime.locks import keep_newest, locked
+from losh.core.runtime.locks import keep_newest, prune
 
 KEPT, KEPT_BYTES = 100, 2e9
 """Of the other evaluations, so many of the newest stay, as far as they fit into so many bytes. The
 first `ALWAYS_KEPT` stay at any size, since they may have been stopped."""
 ALWAYS_KEPT = 7
-_VALUES = "values.json"
 _OUTPUTS = """
     expressions.csv intervals.json masks.zip submission.zip subjects.json subjects cases pictures
 """
@@ -43,9 +40,9 @@ class Part:
 
 @dataclass
 class FinishedParts:
-    """One zip for each finished part.
+    """One item for each finished part; its PNG files are a zip.
 
-    The folder is named by all that the parts share (`identity`), and a zip by the data of its own.
+    The folder is named by all that the parts share (`identity`), and an item by its own data.
     """
 
     folder: Path | None = None
@@ -53,7 +50,7 @@ class FinishedParts:
     out: Path | None = None
     """The evaluation's output, in which edited code may write further files for each part."""
     files: list[Path] = field(default_factory=list, init=False)
-    """Those that this process has read or written."""
+    """Of each part that this process has read or written: its zip, or else its row."""
     reused: int = field(default=0, init=False)
     """How many of them it has read."""
 
@@ -61,16 +58,14 @@ class FinishedParts:
         """Return a part by its key of JSON values; None if it is missing, damaged or unfit."""
         if self.folder is None:
             return None
-        path = self.folder / f"{fingerprint(key)}.zip"
-        try:
-            with zipfile.ZipFile(path) as archive:
-                entries = {name: archive.read(name) for name in archive.namelist()}
-            part = Part(json.loads(entries.pop(_VALUES)), entries)
-        except (OSError, EOFError, KeyError, RuntimeError, ValueError, zipfile.BadZipFile):
+        item = self.folder / f"{fingerprint(key)}.zip"
+        if (kept := read_item(item, by_contents=True)) is None or not fits(kept["values"]):
             return None
-        if not fits(part.values):
-            return None
-        self.files.append(path)
+        part = Part(kept["values"])
+        if kept["has_masks"]:
+            with zipfile.ZipFile(item) as archive:
+                part.masks = {name: archive.read(name) for name in archive.namelist()}
+        self.files.append(item if part.masks else row_of(item))
         self.reused += 1
         return part
 
@@ -83,12 +78,13 @@ class FinishedParts:
         if self.out and (added := _added_file(self.out)) and not (self.folder / _ADDED).exists():
             print(f"note: each run computes all videos, since reuse would not write {added} again")
             (self.folder / _ADDED).write_bytes(os.fsencode(added.name))
-        path = self.folder / f"{fingerprint(key)}.zip"
-        with atomic_write(path) as file, zipfile.ZipFile(file, "w") as archive:
-            add_to_zip(archive, _VALUES, json.dumps(part.values, default=_plain).encode())
-            for name, data in part.masks.items():
-                add_to_zip(archive, name, data)
-        self.files.append(path)
+        item = self.folder / f"{fingerprint(key)}.zip"
+        if part.masks:
+            with atomic_write(item) as file, zipfile.ZipFile(file, "w") as archive:
+                for name, data in part.masks.items():
+                    add_to_zip(archive, name, data)
+        write_item(item, {"values": part.values, "has_masks": bool(part.masks)})
+        self.files.append(item if part.masks else row_of(item))
 
 
 @contextmanager
@@ -103,15 +99,12 @@ def finished_parts(
     """
     folder = resolve_in_repo(scratch / "evaluate") / "scored" / processes.gather(name)[0]
     added, lowered = folder / _ADDED, folder / _LOWERED
-    with locked(folder, wait=True) if processes.is_main else nullcontext():
+    with shared_items(folder) if processes.is_main else nullcontext():
         if processes.is_main:
-            _remove_oldest([x for x in folder.parent.iterdir() if x.is_dir() and x != folder])
+            keep_newest({*folder.parent.glob("*/")} - {folder}, ALWAYS_KEPT, KEPT, KEPT_BYTES)
             # DVC deletes the output of a stopped stage.
-            is_lost = added.exists() and not (out / os.fsdecode(added.read_bytes())).exists()
-            if is_lost or must_recompute():
-                shutil.rmtree(folder, ignore_errors=True)
-            folder.mkdir(exist_ok=True)
-            os.utime(folder)
+            if added.exists() and not (out / os.fsdecode(added.read_bytes())).exists():
+                prune(folder, keep=set())
         processes.wait()
         require_shared_folder(folder, processes)
         yield FinishedParts(folder, out)
@@ -121,17 +114,3 @@ def finished_parts(
 
 def _added_file(out: Path) -> Path | None:
     return next((x for x in out.glob("[!.]*") if x.name not in _OUTPUTS.split()), None)
-
-
-def _remove_oldest(folders: list[Path]) -> None:
-    sizes = []
-    for folder in folders:
-        with suppress(FileNotFoundError):  # another experiment is at work there
-            size = sum(file.stat().st_size for file in folder.iterdir())
-            sizes.append((folder.stat().st_mtime_ns, size))
-    totals = accumulate(size for _, size in sorted(sizes, reverse=True)[:KEPT])
-    keep_newest(folders, max(ALWAYS_KEPT, sum(total <= KEPT_BYTES for total in totals)))
-
-
-def _plain(value: Any) -> Any:
-    return vars(value) if is_dataclass(value) else value.tolist()

@@ -7,7 +7,7 @@ import pytest
 from fixtures.frozen_encoders import save_frozen_encoders
 from fixtures.tiny_training import TINY_FRAMES, tiny_params
 
-from losh.core.reuse.video_cache import prune_items
+from losh.core.reuse.store import prune_items
 from losh.data import frames
 from losh.data.flow import compute as flow
 from losh.train.features import compute as features
@@ -46,10 +46,12 @@ def test_a_later_run_has_all_of_them(stage, is_stopped, copied_data, tmp_path, m
                 run()
         else:
             assert len(run()["videos"]) == len([*out.glob("mine*")]) > 3
+        if not is_first:
+            next(scratch.rglob("*.added.json")).write_bytes(b"")  # as after a power cut
 
 
 def test_a_file_beside_a_kept_item_stays(tmp_path):
     for name in ("a.new.h5", "a.new_occlusion.npy", "a.old.h5", "a.old_occlusion.npy"):
         (tmp_path / name).touch()
-    prune_items(tmp_path, {"a.new.h5"})
+    prune_items(tmp_path, [tmp_path / "a.new.h5"])
     assert {path.name for path in tmp_path.iterdir()} == {"a.new.h5", "a.new_occlusion.npy"}

@@ -55,6 +55,7 @@ def searched(copied_data, monkeypatch):
     def search(*given):
         done.append(videos.index(given[-1].video))
         given[-1].target.touch()
+        return {"seconds": 1.0}
 
     def ask(*numbers, **changes):
         done.clear()
@@ -78,12 +79,19 @@ def test_no_run_searches_what_the_project_or_a_copy_has(searched):
     assert searched(0, 1) == []  # as another seed asks
 
 
+def test_the_stage_searches_a_damaged_video_again(searched):
+    searched(0)
+    (file,) = Path("scratch/find_candidates/tiny").glob("*.gz")
+    file.write_bytes(b"other")
+    assert searched(0) == [0]
+
+
 def test_only_the_project_removes_the_searches_of_other_parameters(searched):
     searched(0)
     with copy("tmp1"):
         assert searched(0, threshold=0.123) == [0]
     assert searched(0) == []
-    assert len(list(Path("scratch/find_candidates/tiny").iterdir())) == 1
+    assert len(list(Path("scratch/find_candidates/tiny").iterdir())) == 2  # one item, with its row
 
 
 @pytest.fixture

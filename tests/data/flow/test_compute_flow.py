@@ -155,6 +155,15 @@ def test_only_new_pairs_are_computed_and_kept_ones_stay_with_their_frames(run, m
     assert run({"a": video | {"annotated": [6]}})[0].pairs == 2
 
 
+@pytest.mark.parametrize("ending", ["h5", "json"])
+def test_a_damaged_video_is_computed_again(ending, run, tmp_path):
+    index = run()[1]
+    (file,) = tmp_path.glob(f"scratch/compute_flow/toy/dense.*.{ending}")
+    file.write_bytes(b"")
+    estimator, again, _ = run()
+    assert estimator.pairs == 3 and again == index
+
+
 def test_more_neighbours_compute_only_the_missing_pairs(run):
     run()
     estimator, _, store = run(neighbours=2)

@@ -72,6 +72,15 @@ def test_the_same_input_gives_the_same_bytes_and_nothing_is_decoded_twice(a2d: P
     assert len(items()) == len(first) and not items().keys() & first.keys()
 
 
+@pytest.mark.parametrize("pattern", ["*.zip", "*.json"])
+def test_a_damaged_video_is_packed_again(pattern, a2d: Path):
+    extract(a2d)
+    whole, file = contents(a2d / "out"), min(a2d.glob(f"scratch/extract_frames/a2d/{pattern}"))
+    file.write_bytes(file.read_bytes()[:99])
+    extract(a2d)
+    assert contents(a2d / "out") == whole
+
+
 def test_a_store_can_cross_a_fork(a2d: Path):
     extract(a2d)
     store = FrameStore(a2d / "out")

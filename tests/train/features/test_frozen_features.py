@@ -91,7 +91,7 @@ def test_only_what_is_missing_or_damaged_is_computed(light, cached, tmp_path, mo
     params = tiny_params(**light, train__losses__consistency=0.0, light__d_model=8)
     index = compute_features("tiny", params, root / "data", root / "scratch")
     assert not calls and index == json.loads((cached / "features/tiny/index.json").read_text())
-    item = min(root.glob("scratch/compute_features/frames/*/*"))
+    item = min(root.glob("scratch/compute_features/frames/*/*.safetensors"))
     frames = sum(key.startswith("0/") for key in load_file(item))
     item.write_bytes(item.read_bytes()[:-9])
     with monkeypatch.context() as full, one_line_error("GB free", "kept"):

@@ -10,10 +10,11 @@ A stage that keeps videos applies this to its own dataset video by video. Watchi
 a read, so it only adds reruns and excuses none. It adds what the stage imports or reads beyond its
 deps, also the outputs of other stages. A needless rerun is the smaller harm.
 
-A stage needs these three modules; tests/test_layers.py lists every name that stages import:
+A stage needs these modules; tests/test_layers.py lists every name that stages import:
 
 - `cache_key` names work by its code, parameters and files.
-- `video_cache` keeps finished videos under such names.
+- `items` writes, finds and checks finished work under such names, and `store` removes it.
+- `video_cache` is the loop of a stage that makes an item of each video.
 - `watching` surrounds a running stage, and notices an edit meanwhile.
 
 Behind them, `code` follows imports, `ast_digest` digests a module without its comments,

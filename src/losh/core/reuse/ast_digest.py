@@ -2,7 +2,6 @@
 
 import ast
 import hashlib
-import json
 import re
 import sys
 import time
@@ -14,7 +13,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from losh.core.reuse.digests import SETTLED
-from losh.core.runtime.files import atomic_write, content_digest, folder_files
+from losh.core.reuse.items import keep_note, read_item
+from losh.core.runtime.files import content_digest, folder_files
 from losh.core.runtime.layout import user_cache
 from losh.core.runtime.unrecorded import unrecorded
 
@@ -73,17 +73,16 @@ def summary_of(path: str | Path) -> Summary:
 
 @cache
 def _summary(source: bytes) -> Summary:
-    kept = user_cache() / "modules" / hashlib.sha256(_VERSION + source).hexdigest()
-    with suppress(OSError, ValueError, TypeError):
-        return Summary(*json.loads(kept.read_bytes()))
+    kept = user_cache() / "modules" / f"{hashlib.sha256(_VERSION + source).hexdigest()}.json"
+    if values := read_item(kept):
+        return Summary(*values)
     text, imports = program_text(source), []
     with suppress(SyntaxError, ValueError):  # importing it says so
         imports = list(_imports(ast.parse(source)))
     paths = sorted(set(_PATH.findall(text)))
     digest = hashlib.sha256(text.encode()).hexdigest()
     summary = Summary(digest, bool(text), imports, paths, Counter(_MENTION.findall(text)))
-    with suppress(OSError), atomic_write(kept) as part:
-        part.write_text(json.dumps(summary), encoding="ascii")
+    keep_note(kept, summary)
     return summary
 
 

@@ -1,7 +1,6 @@
 """Digest many files by their contents, and read only those that may have changed."""
 
 import hashlib
-import json
 import os
 import stat
 import time
@@ -10,9 +9,9 @@ from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 
+from losh.core.reuse.items import keep_note, read_item
 from losh.core.runtime.files import (
     LITTER,
-    atomic_write,
     fingerprint,
     project_folder,
     resolve_in_repo,
@@ -87,18 +86,15 @@ def remembered(root: Path, scratch: Path = SCRATCH) -> Iterator[Digests]:
 
     An experiment's copy shares the project's.
     """
-    project, digests = project_folder(), Digests({})
-    file = resolve_in_repo(scratch / "digests") / f"{fingerprint(project / root)}.json"
-    with suppress(OSError, ValueError, TypeError):
-        digests.known = dict(json.loads(file.read_bytes()))
+    file = resolve_in_repo(scratch / "digests") / f"{fingerprint(project_folder() / root)}.json"
+    digests = Digests(read_item(file) or {})
     try:
         yield digests
     finally:
         if digests.is_changed:
             ours = f"{Path.cwd()}/"  # what other copies left is gone with them
             known = {n: d for n, d in digests.known.items() if COPIES not in n.removeprefix(ours)}
-            with suppress(OSError), atomic_write(file) as part:
-                part.write_text(json.dumps(known), encoding="ascii")
+            keep_note(file, known)
 
 
 def files_below(root: Path, names: Iterable[str]) -> list[tuple[str, str]]:

@@ -1,8 +1,10 @@
 """Lock and clear the folders in scratch/, which several runs may share."""
 
 import contextlib
+import glob
 import shutil
 from collections.abc import Iterable, Iterator
+from itertools import accumulate
 from pathlib import Path
 
 from filelock import FileLock, Timeout
@@ -15,17 +17,31 @@ def prune(folder: Path, keep: set[str]) -> None:
             path.unlink()
 
 
-def keep_newest(folders: Iterable[Path], count: int) -> None:
-    """Remove folders, but for the `count` that changed last and those that a process has locked."""
+def keep_newest(folders: Iterable[Path], count: int, most: int = 0, size: float = 0) -> None:
+    """Remove folders, but for the `count` that changed last and those that a process has locked.
+
+    Args:
+        most: up to so many stay, as far as they fit into `size` bytes.
+    """
     changed = {}
     for path in folders:
         with contextlib.suppress(FileNotFoundError):  # another experiment has just removed it
             changed[path] = path.stat().st_mtime_ns
-    for path in sorted(changed, key=changed.__getitem__, reverse=True)[count:]:
+    newest = sorted(changed, key=changed.__getitem__, reverse=True)
+    fitting = sum(total <= size for total in accumulate(map(size_of, newest[:most])))
+    for path in newest[max(count, fitting) :]:
         with locked(path) as is_free:
             if is_free:
                 shutil.rmtree(path, ignore_errors=True)
-                _lock_of(path).unlink(missing_ok=True)
+                for record in path.parent.glob(f".{glob.escape(path.name)}.*"):  # with the lock
+                    record.unlink(missing_ok=True)
+
+
+def size_of(folder: Path) -> int:
+    """Return the bytes of a folder's own files; 0 if another run removes one meanwhile."""
+    with contextlib.suppress(OSError):
+        return sum(path.stat().st_size for path in folder.iterdir())
+    return 0
 
 
 @contextlib.contextmanager
@@ -39,7 +55,9 @@ def locked(folder: Path, wait: bool = False) -> Iterator[bool]:
         wait: for another process that has locked it.
     """
     folder.parent.mkdir(parents=True, exist_ok=True)
-    lock = FileLock(_lock_of(folder).absolute(), is_singleton=True, fallback_to_soft=False)
+    # Not in the folder, whose time says when its work last changed.
+    file = folder.with_name(f".{folder.name}.lock")
+    lock = FileLock(file.absolute(), is_singleton=True, fallback_to_soft=False)
     with contextlib.ExitStack() as held:
         with contextlib.suppress(OSError):
             try:
@@ -49,8 +67,3 @@ def locked(folder: Path, wait: bool = False) -> Iterator[bool]:
                     print(f"waiting for another process that works in {folder}", flush=True)
                     held.enter_context(lock.acquire())
         yield lock.is_locked
-
-
-def _lock_of(folder: Path) -> Path:
-    # Not in the folder, whose time says when its work last changed.
-    return folder.with_name(f".{folder.name}.lock")

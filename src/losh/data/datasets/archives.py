@@ -1,6 +1,5 @@
 """Tell what a file in a dataset's source is: an archive, a piece of one, or an unfinished one."""
 
-import json
 import re
 import shlex
 import tarfile
@@ -10,7 +9,8 @@ from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 
-from losh.core.runtime.files import fingerprint, resolve_in_repo, write_json
+from losh.core.reuse.items import keep_note, read_item
+from losh.core.runtime.files import fingerprint, resolve_in_repo
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.progress import Progress
 from losh.errors import UserError, first_line
@@ -134,8 +134,8 @@ def checksums(archive: Path) -> dict[str, int]:
 @lru_cache(maxsize=4)
 def _members(archive: Path, size: int, stamp: int) -> dict[str, int]:
     kept = resolve_in_repo(SCRATCH / "archives") / f"{fingerprint(archive, size, stamp)}.json"
-    with suppress(OSError, ValueError):
-        return json.loads(kept.read_bytes())
+    if (sizes := read_item(kept)) is not None:
+        return sizes
     if form_of(archive) == "zip":
         with zipfile.ZipFile(archive) as zipped:
             # Some of Windows' tools write backslashes.
@@ -146,6 +146,5 @@ def _members(archive: Path, size: int, stamp: int) -> dict[str, int]:
             bar = Progress(file, f"list {archive.name}", unit="file", leave=False, delay=2)
             sizes = {member.name: member.size for member in bar if not member.isdir()}
     if size > LARGE:
-        with suppress(OSError, ValueError):  # a full disk, or a name that is not UTF-8
-            write_json(kept, sizes)
+        keep_note(kept, sizes)
     return sizes

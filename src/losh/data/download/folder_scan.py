@@ -2,14 +2,12 @@
 
 import base64
 import hashlib
-import json
 import zlib
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import asdict
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -17,8 +15,8 @@ from losh.core.media.decoding import video_notes
 from losh.core.media.pictures import is_raw, picture_notes
 from losh.core.reuse.cache_key import cache_key
 from losh.core.reuse.digests import files_below, remembered
-from losh.core.reuse.video_cache import prune_items, shared_items
-from losh.core.runtime.files import write_json
+from losh.core.reuse.items import read_item, write_item
+from losh.core.reuse.store import prune_items, shared_items
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
 from losh.data.datasets.folder import MASKS
@@ -59,7 +57,7 @@ def scan_videos(
                 for video, path in media.items()
             }
         scanned = _scan_all(root, media, files)
-        prune_items(items, {file.name for file in files.values()})
+        prune_items(items, files.values())
     return scanned
 
 
@@ -71,7 +69,7 @@ def _files_of(root: Path, video: str, media: str) -> list[tuple[str, str]]:
 def _scan_all(
     root: Path, media: Mapping[str, str], files: Mapping[str, Path]
 ) -> dict[str, Scanned]:
-    scanned = {video: one for video, file in files.items() if (one := _load(file))}
+    scanned = {video: _from_json(x) for video, file in files.items() if (x := read_item(file))}
     jobs = [job for job in media.items() if job[0] not in scanned]
     with map_items(partial(_scan, root), jobs) as results:
         bar = Progress(results, total=len(jobs), desc=f"check {root.name}", unit="video")
@@ -103,18 +101,13 @@ def _scan(root: Path, video: tuple[str, str]) -> Scanned:
     return Scanned(inspected, [], thumbnails, "" if is_plain else digest, of_video, of_picture)
 
 
-def _save(scanned: Scanned, file: Path) -> None:
+def _save(scanned: Scanned, item: Path) -> None:
     thumbnails = base64.b64encode(scanned.thumbnails.tobytes()).decode()
     plain = {"inspected": asdict(scanned.inspected), "thumbnails": thumbnails}
-    with suppress(UnicodeError):  # a file's name that is no text
-        write_json(file, scanned._asdict() | plain)
+    write_item(item, scanned._asdict() | plain)
 
 
-def _load(file: Path) -> Scanned | None:
-    try:
-        values = json.loads(file.read_bytes())
-        thumbnails = np.frombuffer(base64.b64decode(values["thumbnails"]), np.uint8)
-        values["thumbnails"] = thumbnails.reshape(-1, SIDE * SIDE * 3)
-        return Scanned(**values | {"inspected": Inspected(**values["inspected"])})
-    except (OSError, ValueError, TypeError, KeyError):  # none yet, or a damaged one
-        return None
+def _from_json(values: dict[str, Any]) -> Scanned:
+    thumbnails = np.frombuffer(base64.b64decode(values["thumbnails"]), np.uint8)
+    values["thumbnails"] = thumbnails.reshape(-1, SIDE * SIDE * 3)
+    return Scanned(**values | {"inspected": Inspected(**values["inspected"])})

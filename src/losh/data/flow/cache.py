@@ -1,7 +1,7 @@
 """The flow that stage compute_flow keeps in scratch/, so that no frame pair is computed twice."""
 
 import io
-from contextlib import suppress
+from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -9,12 +9,11 @@ from typing import Any
 import h5py
 import numpy as np
 
-from losh.core.media.stores import UNREADABLE, FrameStore
+from losh.core.media.stores import FrameStore
 from losh.core.params import FlowParams
 from losh.core.params.flow import is_checkpoint_name
 from losh.core.reuse.video_cache import VideoCache, note_settings, settings_mark
-from losh.core.runtime.files import fingerprint, quoted, read_json, resolve_in_repo, sha256_of
-from losh.errors import UserError
+from losh.core.runtime.files import fingerprint, quoted, resolve_in_repo, sha256_of
 
 Pair = tuple[int, int]
 """(source, target): 0-based frame indices; the field is defined on the source's pixels."""
@@ -27,7 +26,7 @@ class Task:
     video: str
     pairs: list[Pair]
     target: Path
-    """The .h5 in scratch. A .json beside it is written last, and marks the video as finished."""
+    """The .h5 in scratch."""
     marks: dict[Pair, str] = field(default_factory=dict)
     """Each pair's fingerprint: of its two frames, the settings and weights, and the code."""
     kept: dict[Pair, Path] = field(default_factory=dict)
@@ -74,7 +73,6 @@ class FlowCache(VideoCache):
         tasks: one for each video.
         missing: the tasks of the videos that are not finished.
         total: the number of frame pairs.
-        finished: video -> its row of index.json, with its skipped pairs and fingerprints.
     """
 
     def __init__(
@@ -96,18 +94,19 @@ class FlowCache(VideoCache):
             marks = {pair: fingerprint(shared, pair, [sums.get(t) for t in pair]) for pair in pairs}
             target = folder / f"{quoted(video)}.{settings}.{fingerprint([*marks.values()])}.h5"
             self.tasks.append(Task(video, pairs, target, marks))
-        rows = self.rows({task.video: task.target for task in self.tasks})
         may_skip = params.on_error == "skip"
-        self.finished = {
-            video: row for video, row in rows.items() if may_skip or not row["skipped"]
-        }
-        self.missing = self._with_kept([t for t in self.tasks if t.video not in self.finished])
+        self.missing = self._with_kept(
+            task
+            for task in self.tasks
+            if not self.is_finished(task.target)
+            or (self.rows[task.target]["skipped"] and not may_skip)
+        )
         self.total = sum(len(task.pairs) for task in self.tasks)
         if self.total:
             is_reused = self.total > sum(len(task.lacking) for task in self.missing)
             note_settings(folder, params, is_reused, recipe)
 
-    def _with_kept(self, tasks: list[Task]) -> list[Task]:
+    def _with_kept(self, tasks: Iterable[Task]) -> list[Task]:
         """Fill in each task's `kept` from earlier runs, such as one of another `frames.window`."""
         earlier: dict[str, list[Path]] = {}
         for path in sorted(self.folder.glob("*.h5")):
@@ -116,10 +115,8 @@ class FlowCache(VideoCache):
         for task in tasks:
             files: dict[str, Path] = {}
             for path in earlier.get(task.target.stem.rpartition(".")[0], ()):
-                with suppress(UserError, *UNREADABLE):  # a damaged file's pairs are computed again
-                    row = read_json(path.with_suffix(".json"), "dvc repro")
-                    if sha256_of(path) == row["sha256"]:
-                        files |= dict.fromkeys(row["marks"], path)
+                if self.is_finished(path):
+                    files |= dict.fromkeys(self.rows[path]["marks"], path)
             kept = {pair: files[mark] for pair, mark in task.marks.items() if mark in files}
             filled.append(replace(task, kept=kept))
         return filled

@@ -20,7 +20,8 @@ import numpy as np
 from losh.core.media.resizing import resize_frame
 from losh.core.media.stores import FrameStore
 from losh.core.params import FlowParams
-from losh.core.reuse.video_cache import gather_output, shared_items
+from losh.core.reuse.store import prune_items, shared_items
+from losh.core.reuse.video_cache import gather_output
 from losh.core.runtime.files import (
     atomic_write,
     read_ahead,
@@ -73,13 +74,12 @@ def compute_flow(
         work = partial(_compute_videos, frames_root.absolute(), params, cache.version)
         uses_torch = cache.missing and method_named(params.model).uses_torch
         needs = REQUIREMENTS if uses_torch else _WITHOUT_TORCH
-        rows = cache.compute(
+        cache.compute(
             work, cache.missing, cache.total, needs, "frame pair", lambda task: len(task.lacking)
         )
-        cache.finished.update(zip((task.video for task in cache.missing), rows, strict=True))
         cache.link({task.video: task.target for task in cache.tasks}, ".h5")
         if cache.tasks:  # a run that needs no flow removes none
-            cache.prune(task.target for task in cache.tasks)
+            prune_items(items, (task.target for task in cache.tasks))
         write_json(out / "index.json", index := _index(name, cache, params, recipe))
         gather_output(out, items)
     if pairs_of:
@@ -92,7 +92,7 @@ def compute_flow(
 def _compute_videos(
     frames_root: Path, params: FlowParams, version: str, tasks: Sequence[Task]
 ) -> Iterator[dict[str, Any]]:
-    """Write each video's flow; yield its row of the index, as in `FlowCache.finished`."""
+    """Write each video's flow; yield its row of the index, with `skipped` pairs and `marks`."""
     # The next batch is decoded while the method runs.
     with closing(read_ahead(_batches(FrameStore(frames_root), params, tasks), 1)) as batches:
         for task in tasks:
@@ -196,18 +196,19 @@ def _index(
     name: str, cache: FlowCache, params: FlowParams, recipe: dict[str, Any]
 ) -> dict[str, Any]:
     """Return the contents of index.json."""
+    rows = {task.video: cache.rows[task.target] for task in cache.tasks}
     index = {
         "name": name,
         "recipe": recipe,
         "quantum": QUANTUM,
         "videos": {
             video: {key: value for key, value in row.items() if key not in ("marks", "skipped")}
-            for video, row in cache.finished.items()
+            for video, row in rows.items()
         },
         "skipped": [
-            {"file": task.video, "pair": pair, "why": why}
-            for task in cache.tasks
-            for pair, why in cache.finished[task.video]["skipped"]
+            {"file": video, "pair": pair, "why": why}
+            for video, row in rows.items()
+            for pair, why in row["skipped"]
         ],
     }
     # With one neighbour the index is that of earlier releases, whose trainings depend on it.

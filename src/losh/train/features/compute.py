@@ -7,7 +7,6 @@ encoder. So a killed run continues, and datasets and experiments share what they
 from __future__ import annotations
 
 import hashlib
-import os
 import shutil
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -24,11 +23,11 @@ from losh.core.media.tiles import Tiling
 from losh.core.params import BackboneParams, Params, ZeroShotParams
 from losh.core.reuse.cache_key import cache_key
 from losh.core.reuse.code import imported_code
-from losh.core.reuse.video_cache import VideoCache, gather_output, shared_items
+from losh.core.reuse.store import note_output, shared_items
+from losh.core.reuse.video_cache import VideoCache, gather_output
 from losh.core.runtime.files import (
     atomic_write,
     fingerprint,
-    reason_of,
     resolve_in_repo,
     sha256_of,
     write_json,
@@ -40,7 +39,7 @@ from losh.core.runtime.parallel import WorkerRequirements
 from losh.core.runtime.precision import pick_precision
 from losh.data.clips.samples import fold_text, read_expressions
 from losh.data.clips.scale import video_scales
-from losh.errors import UserError, full_disk_error
+from losh.errors import UserError
 from losh.model_kinds import kind_of
 from losh.networks.pretrained.frozen.recipe import VisionRecipe
 from losh.networks.pretrained.frozen.weights import Weights, text_weights
@@ -152,9 +151,7 @@ def items_folder(dataset: str, parent: Path, recipe: Any, code: set[str]) -> Ite
     """Make and lock the folder of a recipe's items; these files of the package compute them."""
     mark = cache_key("compute_features", dataset, only=code).digest(recipe)
     with shared_items(parent / mark) as folder:
-        os.utime(folder)
-        others = [path for path in parent.iterdir() if path.is_dir() and path != folder]
-        keep_newest(others, KEPT - 1)
+        keep_newest({*parent.glob("*/")} - {folder}, KEPT - 1)
         yield folder
 
 
@@ -182,7 +179,7 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
         images = (_tiles(frames, video, t, size, scale) for t in wanted)
         pixels = [(image.shape, hashlib.sha256(image.tobytes()).hexdigest()) for image in images]
         targets[video] = items / f"{fingerprint(wanted, pixels)}.safetensors"
-        if not (targets[video] in cache.files and is_whole(targets[video])):
+        if not cache.is_finished(targets[video]):
             missing.append(_Video(video, wanted, targets[video]))
             needed += cached
     if needed > (free := shutil.disk_usage(items).free):
@@ -195,7 +192,7 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
     work = partial(_encode_videos, frames.root.absolute(), backbone, precision, size, scales)
     cache.compute(work, missing, len(targets), REQUIREMENTS)
     cache.link(targets, ".safetensors", VIDEOS)
-    return {video: sha256_of(target) for video, target in targets.items()}
+    return {video: cache.rows[target]["sha256"] for video, target in targets.items()}
 
 
 def _tiles(
@@ -213,7 +210,7 @@ def _encode_videos(
     size: InputSize,
     scales: dict[str, float],
     tasks: Sequence[_Video],
-) -> Iterator[None]:
+) -> Iterator[dict[str, str]]:
     from losh.networks.pretrained.frozen.vision import normalised
 
     frames, device = FrameStore(root), pick_device()
@@ -225,8 +222,7 @@ def _encode_videos(
             for i, part in enumerate(encoders.encode(normalised(images, device), annotated)):
                 sheets = zip(batch, part.cpu().flatten(1, 2), strict=True)
                 tensors |= {f"{i}/{t}": x.clone() for t, x in sheets}
-        _save(target, tensors)
-        yield
+        yield {"sha256": _save(target, tensors)}
 
 
 def _batches(wanted: Wanted, most: int) -> Iterator[tuple[bool, list[int]]]:
@@ -245,19 +241,20 @@ def _sentences(sentences: list[str], weights: Weights, items: Path, out: Path) -
 
     tasks = [_Sentence(text, items / f"{fingerprint(text)}.safetensors") for text in sentences]
     cache = VideoCache("compute_features", out.name, out, items)
-    missing = [task for task in tasks if not is_whole(task.target)]
+    missing = [task for task in tasks if not cache.is_finished(task.target)]
     cache.compute(
         partial(_encode_sentences, weights), missing, len(tasks), REQUIREMENTS, "sentence"
     )
-    _save(out / SENTENCES, {str(i): load_file(one.target)["text"] for i, one in enumerate(tasks)})
-    return sha256_of(out / SENTENCES)
+    merged = {str(i): load_file(task.target)["text"] for i, task in enumerate(tasks)}
+    digest = _save(out / SENTENCES, merged)
+    note_output(items, (task.target for task in tasks), merged_into=out / SENTENCES)
+    return digest
 
 
-def _encode_sentences(weights: Weights, tasks: Sequence[_Sentence]) -> Iterator[None]:
+def _encode_sentences(weights: Weights, tasks: Sequence[_Sentence]) -> Iterator[dict[str, str]]:
     for task in tasks:
         tower = _text_tower(weights, task.target.parent)
-        _save(task.target, {"text": tower.encode(task.text, pick_device())})
-        yield
+        yield {"sha256": _save(task.target, {"text": tower.encode(task.text, pick_device())})}
 
 
 # Once per process. `items` stands for the weights: a cluster's worker may outlive their files.
@@ -276,26 +273,10 @@ def _text_tower(weights: Weights, items: Path) -> TextTower:
     return TextTower(weights)
 
 
-def is_whole(path: Path) -> bool:
-    """Whether an item is there and not cut: damage to its link in data/ is damage to it."""
-    from safetensors import SafetensorError, safe_open
-
-    try:
-        with safe_open(path, "np"):
-            return True
-    except (OSError, SafetensorError):
-        return False
-
-
-def _save(path: Path, tensors: dict[str, Tensor]) -> None:
-    from safetensors import SafetensorError
+def _save(path: Path, tensors: dict[str, Tensor]) -> str:
+    """Write tensors; return the file's digest."""
     from safetensors.torch import save_file
 
-    try:
-        with atomic_write(path) as part:
-            save_file({name: x.cpu().contiguous() for name, x in tensors.items()}, part)
-    except (OSError, SafetensorError) as error:
-        if full_disk_error(error):  # the stage names the disk
-            raise
-        what = f"{path.parent} cannot be written ({reason_of(error)})"
-        raise UserError(what, "Check its permissions; finished features are kept") from None
+    with atomic_write(path) as part:
+        save_file({name: x.cpu().contiguous() for name, x in tensors.items()}, part)
+    return sha256_of(path)

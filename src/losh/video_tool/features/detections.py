@@ -3,13 +3,12 @@
 import os
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 import numpy as np
 
 from losh.core.media.stores import FrameStore
 from losh.core.params import ZeroShotParams
-from losh.core.runtime.files import read_json, write_json
+from losh.core.reuse.items import write_item
 from losh.core.runtime.machine import pick_device
 from losh.networks.pretrained.computing import autocast, precision_of
 from losh.video_tool.candidates.key_frames import FLOW_SIZE, KeyFrame
@@ -23,7 +22,10 @@ KERNELS = {"ONEDNN_PRIMITIVE_CACHE_CAPACITY": "128", "LRU_CACHE_CAPACITY": "128"
 def detect_pictures(
     params: ZeroShotParams, frames: Path, tasks: Sequence[tuple[str, Path]]
 ) -> list[None]:
-    """Detect and outline the objects of stored pictures, each a name and its file."""
+    """Detect and outline the objects of stored pictures, each a name and its item.
+
+    An item's values are the regions, each with `label`, `confidence` and `mask`.
+    """
     for name, value in KERNELS.items():
         os.environ.setdefault(name, value)
     store, device = FrameStore(frames), pick_device()
@@ -31,12 +33,7 @@ def detect_pictures(
     for name, target in tasks:
         with autocast(device, precision_of(params, device)):
             found = Proposer({0: KeyFrame(store.frame(name, 0), at_rest)}, params, device).classed()
-        write_json(
+        write_item(
             target, [{"label": r.label, "confidence": r.confidence, "mask": r.mask} for r in found]
         )
     return [None] * len(tasks)
-
-
-def read_detections(path: Path) -> list[dict[str, Any]]:
-    """Return a picture's regions, each with `label`, `confidence` and `mask`."""
-    return read_json(path, f"rm {path} && dvc repro")

@@ -9,10 +9,10 @@ from safetensors.numpy import load_file, save
 
 from losh.core.media.stores import FrameStore
 from losh.core.params import ZeroShotParams
+from losh.core.reuse.items import read_item, write_item
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.machine import pick_device
 from losh.networks.pretrained.computing import autocast, precision_of
-from losh.video_tool.features.detections import read_detections
 from losh.video_tool.pretrained.siglip import load_matcher
 
 BATCH = 16
@@ -33,7 +33,7 @@ class Embedder:
         store, device = FrameStore(frames), pick_device()
         for name, detections, target in tasks:
             image = store.frame(name, 0)
-            masked = [(image, one["mask"]) for one in read_detections(detections)]
+            masked = [(image, one["mask"]) for one in read_item(detections)]
             with autocast(device, precision_of(self.params, device)):
                 embeddings = load_matcher(self.params.matcher, device).regions(
                     masked, self.side, view
@@ -58,3 +58,4 @@ def read_embeddings(path: Path) -> np.ndarray:
 def _save(path: Path, embeddings: np.ndarray) -> None:
     with atomic_write(path) as part:
         part.write_bytes(save({"looks": embeddings.astype(np.float16)}))
+    write_item(path, {})

@@ -15,6 +15,8 @@ from safetensors.numpy import save
 from losh.core.media.masks import box_of, decode
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
+from losh.core.reuse.items import read_item
+from losh.core.reuse.store import note_output
 from losh.core.runtime.files import atomic_write, fingerprint, read_json, sha256_of
 from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
 from losh.core.runtime.progress import Progress
@@ -26,7 +28,7 @@ from losh.networks.pretrained.weights import find_weights
 from losh.video_tool.chooser.appearance import PROBES, captions_of, colour_shares
 from losh.video_tool.chooser.scenes import VECTORS
 from losh.video_tool.chooser.words import WordVectors, words_of
-from losh.video_tool.features.detections import detect_pictures, read_detections
+from losh.video_tool.features.detections import detect_pictures
 from losh.video_tool.features.plan import scene_settings
 from losh.video_tool.features.region_embeddings import BATCH, Embedder, read_embeddings
 from losh.video_tool.pretrained.siglip import VIEWS
@@ -34,16 +36,13 @@ from losh.video_tool.pretrained.siglip import VIEWS
 REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=3.5)
 
 
-def compute_scenes(
-    name: str, params: Params, root: Path, items: dict[str, Path], is_done: Callable[[Path], bool]
-) -> dict[str, str]:
+def compute_scenes(name: str, params: Params, root: Path, items: dict[str, Path]) -> dict[str, str]:
     """Write the scenes of a dataset to data/features/<name>; return the digests of their files.
 
     A dataset without true boxes has none, and is scored on whole videos.
 
     Args:
         items: the folders in scratch of the finished `detections`, `looks` and `captions`.
-        is_done: whether a file of embeddings is there and whole.
 
     Raises:
         UserError: a training dataset has no true boxes, or weights or a picture cannot be read.
@@ -75,7 +74,7 @@ def compute_scenes(
     search, matching = scene_settings(params)
     embedder, pictures = Embedder(matching, own.crop_side), frames.root.absolute()
     found = {key: items["detections"] / f"{_digest(frames.frame(key, 0))}.json" for key in seen}
-    missing = [task for task in found.items() if not task[1].is_file()]
+    missing = [task for task in found.items() if read_item(task[1]) is None]
     _run(partial(detect_pictures, search, pictures), missing, f"objects {name}")
     stems = {key: fingerprint(path.stem, sha256_of(path)) for key, path in found.items()}
     files = {
@@ -83,18 +82,19 @@ def compute_scenes(
         for view in VIEWS
     }
     for view, paths in files.items():
-        unseen = [(key, found[key], path) for key, path in paths.items() if not is_done(path)]
+        unseen = [(key, found[key], x) for key, x in paths.items() if read_item(x) is None]
         _run(partial(embedder.pictures, pictures, view), unseen, f"{view} {name}")
     unscored = table[[not scenes[key]["held_out"] for key in table["video"]]]
     # The training's texts come first: a vector's last bits depend on the others in its batch.
-    own_captions, captions = (
-        _captions(rows[rows["video"].isin(seen)], embedder, items["captions"], is_done, name)
+    own_captions, embedded = (
+        _captions(rows[rows["video"].isin(seen)], embedder, items["captions"], name)
         for rows in (unscored, table)
     )
+    captions = {text: read_embeddings(path)[0] for text, path in embedded.items()}
     regions = [np.zeros((0, len(VIEWS), len(captions[PROBES[0]])), np.float16)]
     first = 0
     for key in seen:
-        image, rows = frames.frame(key, 0), read_detections(found[key])
+        image, rows = frames.frame(key, 0), read_item(found[key])
         scenes[key]["regions"] = [_measured(one, image, first + i) for i, one in enumerate(rows)]
         regions.append(np.stack([read_embeddings(paths[key]) for paths in files.values()], 1))
         first += len(rows)
@@ -116,6 +116,10 @@ def compute_scenes(
     for file, data in ((SCENES, packed), (VECTORS, save(vectors))):
         with atomic_write(out / file) as part:
             part.write_bytes(data)
+    looks = [path for paths in files.values() for path in paths.values()]
+    used = {"detections": [*found.values()], "looks": looks, "captions": [*embedded.values()]}
+    for kind, folder in items.items():
+        note_output(folder, used[kind], merged_into=out / SCENES)
     return {file: sha256_of(out / file) for file in (SCENES, VECTORS)}
 
 
@@ -128,17 +132,16 @@ def _digest(image: np.ndarray) -> str:
     return fingerprint(image.shape, hashlib.sha256(image.tobytes()).hexdigest())
 
 
-def _captions(
-    table: pd.DataFrame, embedder: Embedder, items: Path, is_done: Callable[[Path], bool], name: str
-) -> dict[str, np.ndarray]:
+def _captions(table: pd.DataFrame, embedder: Embedder, items: Path, name: str) -> dict[str, Path]:
+    """Embed the captions of a table's sentences; return each one's item."""
     said = {*table["text"], *table["short_text"]}
     texts = sorted({*PROBES, *(one for text in said for one in captions_of(text))})
     files = {text: items / f"{fingerprint(text)}.safetensors" for text in texts}
-    missing = [task for task in files.items() if not is_done(task[1])]
+    missing = [task for task in files.items() if read_item(task[1]) is None]
     batches = [missing[start : start + BATCH] for start in range(0, len(missing), BATCH)]
     with map_items(embedder.captions, batches, REQUIREMENTS) as done:
         list(Progress(done, f"captions {name}", len(batches), unit="batch"))
-    return {text: read_embeddings(path)[0] for text, path in files.items()}
+    return files
 
 
 def _measured(region: dict[str, Any], image: np.ndarray, row: int) -> dict[str, Any]:

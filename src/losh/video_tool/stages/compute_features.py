@@ -8,7 +8,7 @@ from losh.core.params import Params
 from losh.core.reuse.code import imported_code
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import PACKAGE
-from losh.train.features.compute import is_whole, items_folder
+from losh.train.features.compute import items_folder
 from losh.video_tool.chooser.scenes import SceneStore
 from losh.video_tool.features.scenes import compute_scenes
 
@@ -28,7 +28,7 @@ def cache_scenes(name: str, params: Params, root: Path, items: Path, index: dict
             kind: held.enter_context(items_folder(name, items / kind, recipes[kind], _code(module)))
             for kind, module in SCENE_ITEMS.items()
         }
-        index["scenes"] = compute_scenes(name, params, root, folders, is_whole)
+        index["scenes"] = compute_scenes(name, params, root, folders)
     write_json(path := root / "features" / name / "index.json", index)
     if index["scenes"]:  # for the stage train_data; the store opens the index
         store = SceneStore(root, name, for_training=True)

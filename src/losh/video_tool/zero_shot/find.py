@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import zlib
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache, cached_property, partial
 from itertools import chain
@@ -15,7 +13,9 @@ from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo, Video
 from losh.core.params import ZeroShotParams
 from losh.core.reuse.cache_key import cache_key, must_recompute
-from losh.core.reuse.video_cache import VideoCache, gather_output, row_of, shared_items
+from losh.core.reuse.items import read_item, write_item
+from losh.core.reuse.store import prune_items, shared_items
+from losh.core.reuse.video_cache import VideoCache, gather_output
 from losh.core.runtime.files import fingerprint, quoted, read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import pick_device
@@ -93,7 +93,7 @@ class Searches:
         return resolve_in_repo(self._scratch / "find_candidates" / dataset)
 
     def task(self, store: FrameStore, video: str, search: Search) -> Task:
-        """Return a video's task, whose target exists if it is done."""
+        """Return a video's task, whose target is its item."""
         # At a window of 1, the frames beside the annotated ones are stored for flow alone.
         is_sparse = store.index["protocol"] == "a2d" and store.index["window"] == 1
         skips, dataset = is_sparse and not self.finder.needs_neighbours, store.root.name
@@ -111,12 +111,10 @@ class Searches:
         root = video.store.root
         table = self._table(root.parents[1] / "short_text" / f"{root.name}.csv")
         task = self.task(video.store, video.name, Search(table[table["video"] == video.name]))
-        with suppress(OSError, EOFError, ValueError, zlib.error, UserError):  # missing or damaged
-            if not must_recompute():
-                found = read_candidates(task.target)
-                add_reused(read_json(row_of(task.target), "")["seconds"])
-                return found
-        write_json(row_of(task.target), find_in_stored_video(root, self.model, self.params, task))
+        if not must_recompute() and (kept := read_item(task.target, by_contents=True)):
+            add_reused(kept["seconds"])
+        else:
+            write_item(task.target, find_in_stored_video(root, self.model, self.params, task))
         return read_candidates(task.target)
 
     def tracker(self, rule: ChoiceRule) -> CandidateTracker:
@@ -159,12 +157,12 @@ def find_candidates(
             searches.task(store, *x) for x in (whole if fallback is None else fallback).items()
         ]
         cache = VideoCache("find_candidates", name, out, items, recipe)
-        missing = [task for task in tasks if task.target not in cache.files]
+        missing = [task for task in tasks if not cache.is_finished(task.target)]
         search_one = partial(find_in_stored_video, store.root.absolute(), model, searches.params)
         cache.compute(partial(map, search_one), missing, len(tasks), REQUIREMENTS)
         cache.link({task.video: task.target for task in tasks}, ".json.gz")
         # Not only this run's: another seed holds out other videos.
-        cache.prune(items.glob(f"*.{recipe}.*"))
+        prune_items(items, items.glob(f"*.{recipe}.*"))
         index = {"model": model} if fallback is None else {"model": None, "fallback": model}
         index |= {"weights": searches.weights} | searches.finder.index
         write_json(out / "index.json", index)
