@@ -3,13 +3,12 @@
 DVC removes it, with its .dvc file, where an experiment from before the `dvc add` is applied.
 """
 
-import json
 import os
 import re
 import shlex
 from pathlib import Path
 
-from losh.core.reuse.dvc_files import cached_file
+from losh.core.reuse.dvc_files import cached_file, with_contents
 from losh.core.runtime.files import project_folder
 from losh.core.runtime.git import git, text_at
 
@@ -35,16 +34,8 @@ def way_to_restore(path: Path) -> str:
         return ""
     gone = [file for file in files if not (project / file).exists()]
     steps = [["git", "checkout", "HEAD", "--", *gone]] if gone else []
-    is_cached = all(_is_cached(texts[file] or "") for file in files)
+    named = re.findall(r"md5: (\w+(?:\.dir)?)", "\n".join(filter(None, texts.values())))
+    is_cached = all(cached_file(md5).is_file() for md5 in with_contents(named))
     steps.append(["dvc", "checkout" if is_cached else "pull", *files])
     where = "" if project == Path.cwd() else f" in {project}"
     return f"`{' && '.join(map(shlex.join, steps))}`{where} restores what `dvc add` has stored"
-
-
-def _is_cached(text: str) -> bool:
-    """Whether DVC's cache has all that the text of a .dvc file names."""
-    digests = re.findall(r"md5: (\w+(?:\.dir)?)", text)
-    for listing in [cached_file(digest) for digest in digests if digest.endswith(".dir")]:
-        if listing.is_file():
-            digests += [one["md5"] for one in json.loads(listing.read_bytes())]
-    return all(cached_file(digest).is_file() for digest in digests)

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from losh.core.reuse.cache_users import Experiment, noted_checkouts, noted_experiments
 from losh.core.reuse.digests import COPIES
-from losh.core.reuse.dvc_files import cached_file, dvc_cache, md5_of, quick_yaml
+from losh.core.reuse.dvc_files import cached_file, dvc_cache, md5_of, quick_yaml, with_contents
 from losh.core.reuse.run_cache import Run, cached_runs, has_params
 from losh.core.runtime.git import git
 from losh.core.runtime.layout import PARAMS, SCRATCH
@@ -53,13 +53,13 @@ def find_unused() -> Unused:
     commits = _every_commit()
     failed, removed = _failed_and_removed(commits)
 
-    ours = _with_contents(_hashes_in_commits(Path(), ["--no-walk"], commits))
+    ours = with_contents(_hashes_in_commits(Path(), ["--no-walk"], commits))
     for experiment in removed:
         ours |= _used_by(experiment, runs, models)
     if not any(experiment.kind == "workspace" for experiment in failed):
         ours |= {out["md5"] for run in runs for out in run.get("outs", ()) if _is_here(out)}
 
-    held = _with_contents(md5 for checkout in _checkouts() for md5 in _held_by(checkout))
+    held = with_contents(md5 for checkout in _checkouts() for md5 in _held_by(checkout))
     for experiment in failed:
         held |= _used_by(experiment, runs, models)
         # It may also have taken a stage's outputs from the run cache.
@@ -70,13 +70,13 @@ def find_unused() -> Unused:
         md5: out["path"]
         for run in runs
         for out in run.get("outs", ())
-        for md5 in _with_contents([out["md5"]]) - held
+        for md5 in with_contents([out["md5"]]) - held
         if cached_file(md5).exists()
     }
     unknown = paths.keys() - ours
     # A run of unknown origin stays whole, also the files that it shares with ours.
     whole = [out["md5"] for run in runs for out in run.get("outs", ()) if out["md5"] in unknown]
-    unused = paths.keys() - unknown - _with_contents(whole)
+    unused = paths.keys() - unknown - with_contents(whole)
     outputs: dict[str, set[str]] = {}
     for md5 in unused:
         outputs.setdefault(paths[md5], set()).add(md5)
@@ -108,11 +108,11 @@ def _used_by(experiment: Experiment, runs: list[Run], models: dict[Path, str]) -
     """Return the hashes of an experiment's outputs; of its training, also if no stage followed."""
     trained = {md5 for folder, md5 in models.items() if folder.name in experiment.used}
     outputs = (_outputs_of(run) for run in runs if trained)
-    return _with_contents(experiment.used).union(*(one for one in outputs if one & trained))
+    return with_contents(experiment.used).union(*(one for one in outputs if one & trained))
 
 
 def _outputs_of(run: Run) -> set[str]:
-    return _with_contents(out["md5"] for out in run.get("outs", ()))
+    return with_contents(out["md5"] for out in run.get("outs", ()))
 
 
 def _is_here(out: dict[str, str]) -> bool:
@@ -188,12 +188,3 @@ def _ask(checkout: Path, words: list[str], lines: Iterable[str] = ()) -> str:
             "`git log` there says why",
         )
     return answer
-
-
-def _with_contents(hashes: Iterable[str]) -> set[str]:
-    """Add the hashes of the files in those folders whose listings the cache has."""
-    found = set(hashes)
-    for listing in [cached_file(md5) for md5 in found if md5.endswith(".dir")]:
-        if listing.is_file():
-            found.update(re.findall(r'"md5": ?"(\w+)"', listing.read_text("utf-8")))
-    return found

@@ -3,6 +3,7 @@
 import hashlib
 import io
 import re
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache
@@ -156,6 +157,15 @@ def md5_of(content: Path | bytes) -> str:
 def cached_file(md5: str) -> Path:
     """Return where DVC's cache has a file, or the listing of a folder."""
     return dvc_cache() / "files" / "md5" / md5[:2] / md5[2:]
+
+
+def with_contents(hashes: Iterable[str]) -> set[str]:
+    """Add the hashes of the files in those folders whose listings the cache has."""
+    found = set(hashes)
+    for listing in [cached_file(md5) for md5 in found if md5.endswith(".dir")]:
+        if listing.is_file():
+            found.update(re.findall(r'"md5": ?"(\w+)"', listing.read_text("utf-8")))
+    return found
 
 
 def write_to_cache(path: Path, content: bytes) -> None:
