@@ -254,7 +254,7 @@ def summary(
 @app.command()
 def disk(
     free: Annotated[
-        bool, typer.Option("--free", help="remove the outputs and kept work that nothing holds")
+        bool, typer.Option("--free", help="remove unused outputs and kept work")
     ] = False,
     own_cache: Annotated[
         bool, typer.Option("--own-cache", help="also in a cache outside the project")
