@@ -141,14 +141,15 @@ def test_the_stages_use_change_tracking_through_a_small_interface():
     assert {module: " ".join(sorted(names)) for module, names in used.items()} == {
         "cache_key": "CacheKey cache_key changed_files library_versions may_reuse must_recompute "
         "say_reused",
-        "video_cache": "VideoCache gather_output note_settings prune_items row_of settings_mark "
-        "shared_items",
+        "video_cache": "VideoCache gather_output note_settings settings_mark",
+        "items": "keep_note read_item row_of write_item",
+        "store": "note_output prune_items shared_items",
         "watching": "OUTPUTS RESUME resume_value watched",
         "added_files": "INDEXED added_digests",
         "cache_users": "note_experiment",
         "code": "TOOL imported_code",
         "digests": "files_below remembered",
-        "dvc_files": "STAGES locked_outs locked_params locked_stages project_params",
+        "dvc_files": "STAGES locked_outs locked_params locked_stages md5_of project_params",
         "loaded_files": "listen",
         "ast_digest": "code_digest",
     }

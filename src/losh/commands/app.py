@@ -251,7 +251,7 @@ def summary(
 @app.command()
 def disk(
     free: Annotated[
-        bool, typer.Option("--free", help="remove the outputs of removed experiments")
+        bool, typer.Option("--free", help="remove unused outputs and kept work")
     ] = False,
     own_cache: Annotated[
         bool, typer.Option("--own-cache", help="also in a cache outside the project")
