@@ -75,15 +75,22 @@ def test_frozen_weights_checkpoints_and_second_derivatives():
 
 
 @pytest.mark.parametrize("layout", [torch.contiguous_format, torch.channels_last])
-def test_a_pointwise_convolution_of_one_image_reaches_onednn(layout):
-    plain = nn.ModuleList([nn.Conv2d(128, 96, 1), nn.Linear(512, 512)])
+@pytest.mark.parametrize("stride", [1, 2])
+def test_a_pointwise_convolution_of_one_image_reaches_onednn(layout, stride, shapes):
+    plain = nn.ModuleList([nn.Conv2d(128, 96, 1, stride), nn.Linear(512, 512)])
     fast = with_fast_products(copy.deepcopy(plain))
-    x = torch.randn(1, 128, 21, 30).contiguous(memory_format=layout)
-    with torch.profiler.profile(activities=[torch.profiler.ProfilerActivity.CPU]) as profile:
-        found = gradients(fast[0], x)
-    assert "aten::mkldnn_convolution" in {event.name for event in profile.events()}
+    x = torch.randn(1, 128, 41, 50).contiguous(memory_format=layout)
+    found = gradients(fast[0], x)
+    assert shapes
     assert_close(found, gradients(plain[0], x))
     assert found[0].is_contiguous(memory_format=layout)
+
+
+def test_pictures_of_many_sizes_give_onednn_few_shapes(shapes):
+    layer, _ = with_fast_products(nn.Sequential(nn.Conv2d(128, 96, 1), nn.Linear(512, 512)))
+    for width in range(40, 80):
+        layer(torch.zeros(1, 128, 30, width))
+    assert 0 < len(set(shapes)) <= 12
 
 
 def test_long_attention_is_that_of_pytorch(shapes):

@@ -38,8 +38,9 @@ def with_fast_products(network: Network, few_shapes: bool = False) -> Network:
         for layer in layers:
             layer.__class__, layer.few_shapes = Linear, few_shapes
         for one in network.modules():
-            if type(one) is nn.Conv2d and (one.kernel_size, one.groups) == ((1, 1), 1):
-                one.__class__ = PointwiseConv
+            is_plain = type(one) in (nn.Conv2d, PointwiseConv)
+            if is_plain and (one.kernel_size, one.groups) == ((1, 1), 1):
+                one.__class__, one.few_shapes = PointwiseConv, few_shapes
     return network
 
 
@@ -60,13 +61,17 @@ class Linear(nn.Linear):
 class PointwiseConv(nn.Conv2d):
     """A 1 x 1 convolution. On one thread, PyTorch would give it to MKL as a matrix product."""
 
+    few_shapes = False
+
     def forward(self, input: Tensor) -> Tensor:
-        """[B, in_channels, H, W] -> [B, out_channels, H', W']."""
+        """[B, in_channels, H, W] -> [B, out_channels, H', W'], in the input's memory format."""
         weight = self.weight
         if self.padding != (0, 0) or not _suits_onednn(input, weight, -3):
             return self._conv_forward(input, weight, self.bias)
-        # Dilation means nothing to a kernel of one cell, but only oneDNN is asked for it.
-        return F.conv2d(input, weight, self.bias, self.stride, dilation=2)
+        cells = input[..., :: self.stride[0], :: self.stride[1]].movedim(-3, -1)
+        rows = _Product.apply(cells.flatten(0, -2), weight.flatten(1), self.bias, self.few_shapes)
+        output = rows.unflatten(0, cells.shape[:-1]).movedim(-1, -3)
+        return output if input.stride(-3) == 1 else output.contiguous()
 
 
 def attention(q: Tensor, k: Tensor, v: Tensor) -> Tensor:
