@@ -12,7 +12,7 @@ from fixtures.tiny_training import SHARED
 from PIL import Image
 
 from losh.core.media.decoding import VideoDecoder
-from losh.core.media.videos import StoredVideo, frames_from
+from losh.core.media.videos import StoredVideo
 from losh.video_tool.predict.clips import ArrayClip, open_clip
 
 CASES = SHARED / "field_cases"
@@ -124,7 +124,7 @@ def test_reading_backwards_in_blocks_decodes_a_frame_at_most_twice(tmp_path, nam
     clip = open_clip(write(tmp_path, name, 150))
     decoded.clear()
     for start in range(135, -1, -15):
-        assert len(list(islice(frames_from(clip, start), 15))) == min(15, clip.count - start)
+        assert len(list(islice(clip.frames(start), 15))) == min(15, clip.count - start)
     assert len(decoded) < 2 * clip.count
 
 
@@ -168,7 +168,7 @@ def test_every_kind_of_clip_starts_anywhere_and_is_cut(tmp_path):
     assert seen(array.frames(5)) == seen(array.frames())[5:]
     for path in clips(tmp_path):
         whole = seen(open_clip(path).frames())
-        assert seen(frames_from(open_clip(path), 5)) == whole[5:]
+        assert seen(open_clip(path).frames(5)) == whole[5:]
         for start, end in [(2, 6), ("2", "0.6s"), ("0.15", "0:00.55")]:
             part = open_clip(path, start=start, end=end)
             assert (part.first, part.count, seen(part.frames())) == (2, 4, whole[2:6])
@@ -180,7 +180,7 @@ def test_every_kind_of_clip_starts_anywhere_and_is_cut(tmp_path):
 def test_a_stored_video_reads_no_earlier_frame():
     store = SimpleNamespace(videos={"v": {"stored": [3, 4, 9]}}, frame=lambda _, t: read.append(t))
     read = []
-    assert len(list(frames_from(StoredVideo(store, "v"), 1))) == 2 and read == [4, 9]
+    assert len(list(StoredVideo(store, "v").frames(1))) == 2 and read == [4, 9]
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,5 @@
 """Videos that are read frame by frame: their interface, and those of a stored dataset."""
 
-import inspect
 from collections.abc import Generator, Iterator
 from dataclasses import dataclass, field
 from itertools import islice
@@ -37,19 +36,8 @@ class Video(Protocol[F]):
     def size(self) -> Size:
         """Size of the first frame."""
 
-    def frames(self) -> Iterator[F]:
-        """Yield all frames in order; each call begins with the first one.
-
-        A source that can seek also takes `start=0`, the first frame to yield: see `frames_from`.
-        """
-
-
-def frames_from(video: Video[F], start: int) -> Iterator[F]:
-    """Yield a video's frames from frame `start` on; one that cannot seek is read from its first."""
-    frames: Any = video.frames
-    if "start" in inspect.signature(frames).parameters:
-        return frames(start=start)
-    return islice(frames(), start, None)
+    def frames(self, start: int = 0) -> Iterator[F]:
+        """Yield the frames in order, from frame `start` on; each call begins anew."""
 
 
 def unclipped_frames(video: Video, start: int = 0) -> Iterator[np.ndarray]:
@@ -59,7 +47,7 @@ def unclipped_frames(video: Video, start: int = 0) -> Iterator[np.ndarray]:
     """
     if hasattr(video, "unclipped"):
         return video.unclipped(start)
-    return (frame.image for frame in frames_from(video, start))
+    return (frame.image for frame in video.frames(start))
 
 
 def measures_of(video: Video) -> dict[type, Any]:

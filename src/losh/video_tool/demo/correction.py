@@ -14,7 +14,6 @@ from PIL import Image
 from losh.core.media.drawing import overlay
 from losh.core.media.masks import area, decode
 from losh.core.media.resizing import resize_mask
-from losh.core.media.videos import frames_from
 from losh.errors import UserError
 from losh.video_tool.demo.masking import stored_masks
 from losh.video_tool.demo.session import NO_MASKS, Search
@@ -198,7 +197,7 @@ class CorrectionPanel:
             raise gr.Error(html.escape(str(error)), print_exception=False) from None
         t = min(max(int(moment), 0), clip.count - 1)
         mask = resize_mask(decode(masks[t]), clip.size)
-        image = overlay(next(frames_from(clip, t)).image, mask, COLOURS[0], 0.3)
+        image = overlay(next(clip.frames(t)).image, mask, COLOURS[0], 0.3)
         for part in (*search.results[-1].parts, search.corner):
             if isinstance(part, Prompt) and part.frame == t:
                 colour = GREEN if part.exclude == search.is_inverse else RED

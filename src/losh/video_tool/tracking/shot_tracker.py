@@ -10,7 +10,7 @@ import numpy as np
 import torch
 
 from losh.core.media.masks import Rle
-from losh.core.media.videos import Picture, Size, Video, frames_from
+from losh.core.media.videos import Picture, Size, Video
 from losh.core.params import ZeroShotParams
 from losh.core.runtime.progress import Progress
 from losh.networks.pretrained.computing import is_best
@@ -50,7 +50,7 @@ class Shot:
 
     def frames(self, start: int = 0) -> Iterator[Picture]:
         """See Video."""
-        return islice(frames_from(self.whole, self.numbers.start + start), self.count - start)
+        return islice(self.whole.frames(self.numbers.start + start), self.count - start)
 
     def own(self, prompts: Sequence[Prompt]) -> list[Prompt]:
         """Return the prompts that lie in it, with frames counted from its first."""

@@ -8,7 +8,7 @@ import numpy as np
 
 from losh.core.media.masks import Rle
 from losh.core.media.resizing import resize_frame
-from losh.core.media.videos import Video, frames_from
+from losh.core.media.videos import Video
 from losh.core.runtime.progress import Progress
 from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.pretrained.sam2 import Sam2
@@ -129,7 +129,7 @@ def _propagate(
 def images_of(video: Video, numbers: range) -> Iterator[np.ndarray]:
     """Yield consecutive frames, all at the size of the video's first."""
     size = video.size
-    for frame in islice(frames_from(video, numbers.start), len(numbers)):
+    for frame in islice(video.frames(numbers.start), len(numbers)):
         yield resize_frame(frame.image, size)
 
 

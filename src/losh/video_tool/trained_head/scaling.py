@@ -14,7 +14,7 @@ from typing import Any
 import numpy as np
 
 from losh.core.media.tiles import Tiling, likely_scales, whole_scale
-from losh.core.media.videos import Size, StoredVideo, Video, frames_from, measures_of
+from losh.core.media.videos import Size, StoredVideo, Video, measures_of
 from losh.video_tool.trained_head.domain_shift import (
     TrainingDomain,
     frame_embedding,
@@ -107,7 +107,7 @@ def _embeddings(network: TiledTracker, video: Video) -> Iterator[np.ndarray]:
                 network.predictor, cache.window(video.name, [video.indices[t]])[0][0]
             )
         else:
-            image = next(frames_from(video, t)).image
+            image = next(video.frames(t)).image
             yield frame_embedding(network.predictor, image, network.tile_scale or "whole")
 
 
