@@ -33,3 +33,10 @@ def test_a_worker_does_not_collect_its_parents_garbage(monkeypatch):
     finally:
         gc.enable()
     assert loaded == [[(False, True)], [(True, True)]]
+
+
+def test_a_users_own_fork_collects_as_usual():
+    frozen = gc.get_freeze_count()
+    if not (child := os.fork()):
+        os._exit(gc.get_freeze_count() > frozen)
+    assert os.waitpid(child, 0)[1] == 0

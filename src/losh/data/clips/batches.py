@@ -42,10 +42,6 @@ from losh.networks.losh.structures import (
 OPEN_FILES = 65536
 """That a process may have, where the system allows it."""
 
-# A forked worker must not collect its parent's garbage. Freeing a frame of PyAV waits for FFmpeg's
-# threads, which only the parent has, and the worker would hang for ever.
-os.register_at_fork(after_in_child=gc.freeze)
-
 
 class GlobalBatches:
     """The global batches of an epoch; each process takes its part of every batch.
@@ -149,15 +145,19 @@ def load_batches(
         num_workers=workers,
         collate_fn=hand_over if workers else list,
         multiprocessing_context="fork" if workers else None,
-        worker_init_fn=partial(_end_with_parent, os.getpid()),
+        worker_init_fn=partial(_start_worker, os.getpid()),
     )
     others = multiprocessing.active_children()
     # Blocked signals stay blocked in a forked process, from its first moment.
     blocked = {signal.SIGTERM, signal.SIGINT} if sys.platform == "linux" else set()
     before = signal.pthread_sigmask(signal.SIG_BLOCK, blocked)
+    collects = gc.isenabled()
+    gc.disable()  # in a worker, until `_start_worker`
     try:
         loaded = iter(loader)
     finally:
+        if collects:
+            gc.enable()
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
     started = [child for child in multiprocessing.active_children() if child not in others]
 
@@ -179,7 +179,15 @@ def load_batches(
         del loaded
 
 
-def _end_with_parent(parent: int, _: int) -> None:
+def _start_worker(parent: int, _: int) -> None:
+    # A forked worker must not collect its parent's garbage. Freeing a frame of PyAV waits for
+    # FFmpeg's threads, which only the parent has, and the worker would hang for ever.
+    gc.freeze()
+    gc.enable()
+    _end_with_parent(parent)
+
+
+def _end_with_parent(parent: int) -> None:
     """End a worker when its parent dies or sends SIGTERM; on Linux, ignore the SIGTERM of others.
 
     Slurm and systemd send SIGTERM to all processes of a job, and a terminal sends Ctrl-C to all.
