@@ -35,7 +35,6 @@ from losh.errors import UserError
 from losh.inference.predictor import Predictor
 from losh.inference.text_cache import TextCache
 from losh.networks.losh.checkpoint import load_model
-from losh.train import trainer
 from losh.train.training import train
 
 NAME = "moving_shapes"
@@ -142,13 +141,8 @@ def _train(params: Params, out: Path, processes: int) -> tuple[float, float]:
 
 
 def _train_quietly(params: Params, out: Path) -> None:
-    # Set here, because each process of the training has its own copy of the module.
-    usual, trainer.INITIAL_SCALE = trainer.INITIAL_SCALE, _LOSS_SCALE
-    try:
-        with contextlib.redirect_stdout(io.StringIO()):
-            train(params, out, out, DATA, out / "scratch")
-    finally:
-        trainer.INITIAL_SCALE = usual
+    with contextlib.redirect_stdout(io.StringIO()):
+        train(params, out, out, DATA, out / "scratch", _LOSS_SCALE)
 
 
 def _predict(path: Path, device: torch.device) -> tuple[Tensor, float]:

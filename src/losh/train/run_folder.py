@@ -7,9 +7,6 @@ from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
-from torch.utils.data import Dataset
-
-from losh.bases.task import TrainingTask
 from losh.core.params import Params
 from losh.core.reuse.cache_key import CacheKey, cache_key, may_reuse, must_recompute, say_reused
 from losh.core.reuse.cache_users import note_experiment
@@ -17,14 +14,13 @@ from losh.core.runtime.distributed import Processes, require_shared_folder
 from losh.core.runtime.files import content_digest, fingerprint, link, read_json, resolve_in_repo
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import keep_newest, locked, prune
-from losh.data.clips.batches import GlobalBatches
 from losh.data.train_data import TrainingPart
 from losh.errors import UserError
 from losh.train.continuation import continue_earlier
 from losh.train.criterion import learns_absence
 from losh.train.saved_runs import BEST, LAST, MICRO_BATCH, STATE, Run, refuse_unattended_start
 from losh.train.start_weights import start_file
-from losh.train.trainer import Trainer, TrainingState
+from losh.train.trainer import TrainingState
 
 KEPT = 4
 """Folders of finished trainings that stay in scratch/train: those that changed last."""
@@ -87,22 +83,7 @@ class RunFolder:
         run.write()
         note_experiment(self.path.name)
 
-    def resume(
-        self,
-        task: TrainingTask,
-        dataset: Dataset,
-        batches: GlobalBatches,
-        processes: Processes,
-        live: Path,
-    ) -> Trainer:
-        """Make the trainer, at the step of a checkpoint that fits, or at the first."""
-        if processes.is_main:
-            self._find_checkpoint(batches.steps)
-        trainer = Trainer(task, dataset, batches, self._options, processes, self.checkpoint, live)
-        self._accept(trainer.progress, processes)
-        return trainer
-
-    def _find_checkpoint(self, steps_per_epoch: int) -> None:
+    def find_checkpoint(self, steps_per_epoch: int) -> None:
         """Take the checkpoint of a shorter training, or of one before an accepted edit, if any."""
         if may_reuse():
             continue_earlier(self._run, self._options, steps_per_epoch)
@@ -110,7 +91,7 @@ class RunFolder:
             files = ", ".join(change["files"])
             print(f"train: up to step {change['step']} it ran before an edit of {files}")
 
-    def _accept(self, state: TrainingState, processes: Processes) -> None:
+    def accept(self, state: TrainingState, processes: Processes) -> None:
         """Check the state of the loaded checkpoint, and report a reuse.
 
         Raises:

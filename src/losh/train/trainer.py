@@ -116,6 +116,7 @@ class Trainer:
         state_path: the checkpoint file, from which the training resumes if the file exists.
         task: how the dataset's items become losses.
         live: the folder of the curves by step, see `Monitor`.
+        loss_scale: the first factor of the loss under fp16; None is `INITIAL_SCALE`.
 
     Attributes:
         saved_too: more objects with a `state_dict`, by name, which the checkpoint holds.
@@ -131,6 +132,7 @@ class Trainer:
         processes: Processes,
         state_path: Path,
         live: Path,
+        loss_scale: float | None = None,
     ) -> None:
         self.params, self.processes, self.state_path = params, processes, state_path
         self.dataset, self.batches = dataset, batches
@@ -143,7 +145,8 @@ class Trainer:
         self.task = task
         self.dtype = pick_precision(params.precision, self.device)
         self.scaled = self.dtype == torch.float16
-        self.scaler = torch.amp.GradScaler(self.device.type, INITIAL_SCALE if self.scaled else 1.0)
+        scale = (loss_scale or INITIAL_SCALE) if self.scaled else 1.0
+        self.scaler = torch.amp.GradScaler(self.device.type, scale)
         self.wrapped: nn.Module = task.step
         state = load_state(state_path) if processes.main_sees(state_path) else None
         self.micro_batching = None

@@ -39,7 +39,12 @@ _LESS_MEMORY = (
 
 
 def train(
-    params: Params, out: Path, metrics: Path, root: Path = Path("data"), scratch: Path = SCRATCH
+    params: Params,
+    out: Path,
+    metrics: Path,
+    root: Path = Path("data"),
+    scratch: Path = SCRATCH,
+    loss_scale: float | None = None,
 ) -> dict[str, Any]:
     """Train, or resume an interrupted training; return the summary that train.json holds.
 
@@ -52,6 +57,7 @@ def train(
         metrics: folder of train.json, the curves by epoch in train/, and by step in live/.
         root: the folder data/.
         scratch: folder of the checkpoints from which trainings resume.
+        loss_scale: see `Trainer`.
 
     Raises:
         SystemExit: 128 + the signal's number, after a signal; a checkpoint is saved.
@@ -68,14 +74,20 @@ def train(
             tf32_products(params.train.tf32),
             memory_advice(*_LESS_MEMORY),
         ):
-            run = partial(_run_training, params, root, out, metrics, folder, processes)
+            run = partial(_run_training, params, root, out, metrics, folder, processes, loss_scale)
             return _restarting(run, processes)
     finally:
         stop()
 
 
 def _run_training(
-    params: Params, root: Path, out: Path, metrics: Path, folder: RunFolder, processes: Processes
+    params: Params,
+    root: Path,
+    out: Path,
+    metrics: Path,
+    folder: RunFolder,
+    processes: Processes,
+    loss_scale: float | None,
 ) -> dict[str, Any]:
     """Run a training from top to bottom: data, model, optimiser, epochs, validation, outputs."""
     options, is_main = params.train, processes.is_main
@@ -89,8 +101,12 @@ def _run_training(
     dataset = task.prepare_items(folder.path, processes)
     batches = _batches(task.sources, options, processes)
 
-    # Optimiser. The trainer makes it, and resumes from the checkpoint if there is one.
-    trainer = folder.resume(task, dataset, batches, processes, live=metrics / "live")
+    # Optimiser. The trainer makes it, tries a step, and resumes from a checkpoint if there is one.
+    if is_main:
+        folder.find_checkpoint(batches.steps)
+    checkpoint, live = folder.checkpoint, metrics / "live"
+    trainer = Trainer(task, dataset, batches, options, processes, checkpoint, live, loss_scale)
+    folder.accept(trainer.progress, processes)
 
     with trainer.stop.noted(), _progress_bar(trainer) as bar:
         for epoch in range(trainer.progress.epoch + 1, options.epochs + 1):
