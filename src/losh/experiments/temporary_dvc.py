@@ -67,10 +67,8 @@ class _Experiments(Experiments):
 
 def run(arguments: list[str]) -> int:
     """Run the experiment; return the exit code."""
-    # A new clone's dvc.lock names outputs that its cache lacks. The run makes them.
-    logging.getLogger("dvc_data.index.checkout").addFilter(
-        lambda record: not str(record.msg).startswith("No file hash info")
-    )
+    # Its one warning is of outputs that a new clone's cache lacks. The run makes them.
+    logging.getLogger("dvc_data.index.checkout").setLevel(logging.ERROR)
     ui.enable()
     given = parse_args(arguments)
     try:
