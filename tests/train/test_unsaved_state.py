@@ -150,19 +150,20 @@ def test_a_counter_behind_a_function_is_found(wrap, tmp_path):
     assert losses[1].calls == 1
 
 
-def test_a_closures_variable_and_a_replaced_object_come_back(tmp_path):
-    def build(count=0):
-        def call():
-            nonlocal count
-            return (count := count + 1)
+def test_a_closures_changed_variable_is_named_since_it_is_not_restored():
+    count = 0
+    watched = watch(holding(call=lambda: count))
+    count = 1
+    assert watched.changes() == ({}, {"call.count"})
 
-        return holding(call=call, meter=SimpleNamespace(total=0))
 
-    def change(one):
-        one.meter = SimpleNamespace(total=one.call())
-
-    _, second = resumed(build, change, tmp_path / "state.pt")
-    assert (second.meter.total, second.call()) == (1, 2)
+def test_a_replaced_object_comes_back(tmp_path):
+    _, second = resumed(
+        lambda: holding(meter=SimpleNamespace(total=0)),
+        lambda one: setattr(one, "meter", SimpleNamespace(total=1)),
+        tmp_path / "state.pt",
+    )
+    assert second.meter.total == 1
 
 
 @pytest.mark.parametrize(

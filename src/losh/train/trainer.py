@@ -5,7 +5,6 @@ For clips, the forward pass with its losses is `TrainingStep.forward` in step.py
 """
 
 import contextlib
-import inspect
 import math
 import sys
 import time
@@ -366,7 +365,7 @@ class Trainer:
             return self._attributes
         self._attributes = attributes = ChangedAttributes(
             {"__model__": self.model, "__step__": self.task.step, "Trainer": self},
-            lambda: (*saved_weights(self.model), *self.saved_too.values(), *self._own_objects()),
+            self._saved_otherwise,
             {("Trainer", name) for name in _UNWATCHED},
         )
         lost = {name for name in self.progress.unsaved if not attributes.is_recomputed(name)}
@@ -382,11 +381,11 @@ class Trainer:
             )
         return attributes
 
-    def _own_objects(self) -> list[object]:
-        """Return the methods, and the `_UNWATCHED` objects, to which a layer may refer too."""
-        values = [vars(self)[name] for name in _UNWATCHED if name != "wrapped"]
-        values += dict(inspect.getmembers(type(self), inspect.isfunction)).values()
-        return [value for value in values if hasattr(value, "__dict__")]
+    def _saved_otherwise(self) -> list[object]:
+        """Return the weights and the `_UNWATCHED` objects, to which a layer may refer too."""
+        own = (vars(self)[name] for name in _UNWATCHED if name != "wrapped")
+        objects = [value for value in own if hasattr(value, "__dict__")]
+        return [*saved_weights(self.model), *self.saved_too.values(), *objects]
 
     @contextlib.contextmanager
     def validating(self) -> Iterator[None]:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from enum import Enum
 from functools import partial
+from inspect import isfunction
 from numbers import Number
 from operator import setitem
 from types import FunctionType, SimpleNamespace
@@ -49,9 +50,9 @@ class _Leaf(NamedTuple):
 class ChangedAttributes:
     """Compares the attributes of a training with those that it had when this object was made.
 
-    It sees numbers, texts, arrays, tensors and random generators, also in containers, closures and
-    on a class, as well as frozen weights and buffers that are not persistent. It does not see
-    global variables.
+    It sees numbers, texts, arrays, tensors and random generators, also in containers, on a class
+    and behind a function that is an attribute, as well as frozen weights and buffers that are not
+    persistent. It sees neither global variables nor into methods.
 
     Args:
         roots: the objects below which it looks, by name.
@@ -176,14 +177,15 @@ def _members(value: Any) -> _Members:
         put = None if isinstance(value, tuple) else partial(setitem, value)
         return _Members(value, dict(enumerate(value)), put)
     if isinstance(value, type):
-        is_ours = not (_is_of_a_library(value) or value.__module__.startswith(_CACHES))
-        found = {k: x for k, x in vars(value).items() if is_ours and not k.startswith("__")}
+        if _is_of_a_library(value) or value.__module__.startswith(_CACHES):
+            return _Members(value, {})
+        found = {k: x for k, x in vars(value).items() if not (k[:2] == "__" or isfunction(x))}
         return _Members(value, found, partial(setattr, value))
     if type(value).__module__.startswith(_CACHES):
         return _Members(value, {})
     classes = [kind for kind in type(value).__mro__ if not _is_of_a_library(kind)]
     if not (classes or isinstance(value, nn.Module | SimpleNamespace)):
-        return _bound_values(value)
+        return _Members(value, _bound_values(value))
     slots = (k for kind in classes for k in vars(kind).get("__slots__", ()) if k[:2] != "__")
     found = {key: getattr(value, key) for key in slots if hasattr(value, key)}
     found |= {k: x for k, x in getattr(value, "__dict__", {}).items() if k not in _OF_TORCH}
@@ -213,18 +215,20 @@ def _items(mapping: Any) -> _Members:
     return _Members(mapping, found, put)
 
 
-def _bound_values(value: Any) -> _Members:
-    """Return what a method, partial or closure carries, such as the criterion behind a lambda."""
+def _bound_values(value: Any) -> dict[str, Any]:
+    """Return what a callable attribute carries, such as the criterion behind a base's lambda.
+
+    Otherwise that criterion's counter would be lost in a resume, unnoticed.
+    """
     if isinstance(value, partial):
-        return _Members(value, {"func": value.func, "args": value.args, **value.keywords})
-    if not isinstance(value, FunctionType) or _is_of_a_library(value):
-        return _Members(value, {"self": value.__self__} if hasattr(type(value), "__self__") else {})
+        return {"func": value.func, "args": value.args, **value.keywords}
+    if not isfunction(value) or _is_of_a_library(value):
+        return {"self": value.__self__} if hasattr(type(value), "__self__") else {}
     found = {"defaults": value.__defaults__, "keywords": value.__kwdefaults__}
-    cells = dict(zip(value.__code__.co_freevars, value.__closure__ or (), strict=True))
-    for name, cell in cells.items():
+    for name, cell in zip(value.__code__.co_freevars, value.__closure__ or (), strict=True):
         with suppress(ValueError):  # the variable has no value yet
             found[name] = cell.cell_contents
-    return _Members(value, found, lambda name, x: setattr(cells[name], "cell_contents", x))
+    return found
 
 
 def _is_of_a_library(kind: type | FunctionType) -> bool:
