@@ -1,7 +1,6 @@
 """Files of the Hugging Face hub, fetched by name."""
 
 import re
-import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from fnmatch import fnmatchcase
@@ -54,6 +53,20 @@ def explained(name: str) -> Iterator[None]:
         raise UserError(what, _remedy(error)) from None
 
 
+def failed_model(error: BaseException) -> str | None:
+    """Return the model whose download caused a library's error; None if the hub's client did not.
+
+    Only an address in the errors tells its name. Without one, it is "the model".
+    """
+    causes = [error]
+    while cause := causes[-1].__cause__:  # not the context: that error may have been handled
+        causes.append(cause)
+    if not any(type(one).__module__.startswith("huggingface_hub.") for one in causes):
+        return None
+    address = re.search(r"://[^/\s]+/(\S+?)/resolve/", " ".join(map(str, causes)))
+    return address[1] if address else "the model"
+
+
 def _remedy(error: BaseException) -> str:
     """Return what to do about a failed download. The client wraps its first error in others."""
     from huggingface_hub import constants
@@ -64,7 +77,8 @@ def _remedy(error: BaseException) -> str:
         return "Your proxy is a SOCKS one: run `pip install socksio`"
     if constants.HF_HUB_OFFLINE:
         return "Unset HF_HUB_OFFLINE to use the network, or name a folder or file that you have"
-    if any("xet" in frame.f_code.co_name for frame, _ in traceback.walk_tb(error.__traceback__)):
+    # The client has its own types of error, or those of httpx. Xet raises Python's.
+    if type(error) in (RuntimeError, ConnectionError) and not constants.HF_HUB_DISABLE_XET:
         return "Try again, or set HF_HUB_DISABLE_XET=1 to download without the hub's Xet storage"
     answers = (getattr(one, "response", None) for one in (error, error.__cause__))
     status = max(getattr(answer, "status_code", 0) for answer in answers)

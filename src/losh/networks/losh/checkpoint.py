@@ -9,7 +9,6 @@ DINOv2 and SigLIP are the exception: the file only names them, with a commit or 
 A user's base is built by its own code, which may fetch more.
 """
 
-import traceback
 from functools import partial
 from importlib import import_module
 from pathlib import Path
@@ -21,7 +20,7 @@ from torch import Tensor, nn
 from losh.core.dotted import value_at
 from losh.core.params import ModelParams, PipelineParams
 from losh.core.runtime.files import resolve_in_repo
-from losh.core.runtime.hub import explained
+from losh.core.runtime.hub import explained, failed_model
 from losh.core.runtime.state_dicts import _uncompiled
 from losh.errors import UserError
 from losh.migrations.model_files import match_cross_blocks, translate_config
@@ -75,25 +74,14 @@ def build_model(
     network = pipeline_class(params.base).variant(pipeline)
     try:
         return LoSh(network(pipeline, params, text_encoder), params)
-    except OSError as error:  # the libraries' messages name no model
-        if not (name := _model_on_the_hub(error)):
+    except OSError as error:
+        if not (name := failed_model(error)):
             raise
         try:
             with explained(name):
                 raise
-        except UserError as said:
-            raise UserError(f"the base {params.base} loads a model of the hub: {said}") from None
-
-
-def _model_on_the_hub(error: BaseException | None) -> str | None:
-    """Return the model that the hub's client was asked for, if an error came from there."""
-    while error is not None:
-        for frame, _ in traceback.walk_tb(error.__traceback__):
-            is_client = frame.f_globals.get("__name__", "").startswith("huggingface_hub.")
-            if is_client and isinstance(name := frame.f_locals.get("repo_id"), str):
-                return name
-        error = error.__cause__  # not the context: the base may have handled that error
-    return None
+        except UserError as cause:
+            raise UserError(f"the base {params.base} loads a model of the hub: {cause}") from None
 
 
 def model_from(config: dict[str, Any]) -> LoSh:
