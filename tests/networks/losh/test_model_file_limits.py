@@ -53,6 +53,7 @@ def little_memory():
         ("origins", []),
         ("model.backbone.motion_channels", 10**9),
         ("text_encoder_config.num_labels", 10**6),
+        ("text_encoder_config.num_hidden_layers", 10**5),
     ],
 )
 def test_a_value_out_of_bounds_is_named(key, value, edited):
@@ -65,7 +66,6 @@ def test_a_value_out_of_bounds_is_named(key, value, edited):
     [
         GIANT,
         {"text_encoder_config.vocab_size": 10**10},
-        {"text_encoder_config.num_hidden_layers": 10**5},
         {"model.backbone.embed_dim": 4096},
     ],
 )

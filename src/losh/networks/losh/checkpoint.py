@@ -35,7 +35,7 @@ from losh.networks.losh.files import (
     sections_of,
     write_stored,
 )
-from losh.networks.losh.fitting import build_for
+from losh.networks.losh.fitting import require_filled
 from losh.networks.losh.frozen_text import FrozenText
 from losh.networks.losh.header import (
     CHOOSES_FOR,
@@ -196,12 +196,14 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
         )
     require_base_code(path, config)
     try:  # only the reading: an error in a network's own code keeps its traceback
-        _ = sections_of(config), config[TEXT_CONFIG]
+        (params, _), _ = sections_of(config), config[TEXT_CONFIG]
     except ValidationError as error:
         raise other_parameters(path, config, error) from None
     except KeyError as error:
         raise not_ours(path, error) from None
-    model = build_for(path, state, partial(model_from, config))
+    if not params.has_own_base:  # a user's code may need real tensors, or keep what it builds
+        require_filled(path, state, partial(model_from, config))
+    model = model_from(config)
     match_cross_blocks(model, state)
     built, state = model.state_dict(keep_vars=True), _named_as_in(model, state)
     faults = misfits(built, state)

@@ -1,5 +1,6 @@
 """What a model file says of itself, read without importing torch."""
 
+import re
 from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -35,8 +36,8 @@ ORIGINS = "origins"
 _DAMAGED = "It is damaged or was edited: restore the file"
 MAX_BYTES, MAX_VALUES = 100_000_000, 10_000_000
 """Of a header. The first is safetensors' own limit; large tokenizers take half of it."""
-_MOST_PARTS = 100_000
-"""Of a text encoder's layers, labels and the like, for each of which transformers makes objects."""
+_MOST_LAYERS, _MOST_PARTS = 1_000, 100_000
+"""Of a text encoder's layers, and its labels and the like; transformers makes objects of each."""
 
 
 class _Header(BaseModel, strict=True):
@@ -61,9 +62,10 @@ class _Header(BaseModel, strict=True):
     @classmethod
     def _has_few_parts(cls, config: dict[str, Any] | None) -> dict[str, Any] | None:
         for key, value in flat(config or {}).items():
-            is_count = key.rpartition(".")[2].startswith(("num_", "n_")) and isinstance(value, int)
-            if is_count and value > _MOST_PARTS:
-                raise ValueError(f"{TEXT_CONFIG}.{key:.100} is above the limit of {_MOST_PARTS:,}")
+            name = key.rpartition(".")[2]
+            most = _MOST_LAYERS if re.search("layer|group|block|network", name) else _MOST_PARTS
+            if re.search("^num_|^n_|_num$", name) and isinstance(value, int) and value > most:
+                raise ValueError(f"{TEXT_CONFIG}.{key:.100} is above the limit of {most:,}")
         return config
 
 

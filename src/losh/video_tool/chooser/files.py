@@ -12,7 +12,7 @@ from torch import Tensor
 
 from losh.errors import UserError, first_line
 from losh.networks.losh.files import FROZEN, read_stored, sections_of, write_stored
-from losh.networks.losh.fitting import build_for
+from losh.networks.losh.fitting import require_filled
 from losh.networks.losh.header import CHOOSES_FOR
 from losh.video_tool.chooser.inputs import VERSION
 from losh.video_tool.chooser.network import ChooserNetwork
@@ -67,7 +67,8 @@ def load_chooser(path: Path) -> tuple[ChooserNetwork, dict[str, Any]]:
         sections = sections_of(config)
         widths = len(state["base.centre"]), state["base.probes"].shape[1]
     # An error in the network's code keeps its traceback.
-    model = build_for(path, state, partial(ChooserNetwork, *sections, *widths))
+    require_filled(path, state, partial(ChooserNetwork, *sections, *widths))
+    model = ChooserNetwork(*sections, *widths)
     with _whole(path):
         model.load_state_dict(state)
     return model.eval(), config
