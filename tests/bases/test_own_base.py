@@ -577,7 +577,8 @@ def test_offline_the_error_names_the_model_that_a_base_loads(library, after_init
         after_init(lambda _: module.create_model("hf-hub:nobody/encoder", pretrained=True))
     else:
         after_init(lambda _: module.AutoModel.from_pretrained("nobody/encoder"))
-    with one_line_error("nobody/encoder", "own_base", "HF_HUB_OFFLINE"):
+    named = "nobody/encoder" if library == "timm" else "the model"  # no error has its address
+    with one_line_error(named, "own_base", "HF_HUB_OFFLINE"):
         losh.load_network("model.safetensors")
 
 
@@ -596,7 +597,8 @@ def test_the_hub_is_not_blamed_for_a_missing_fallback(after_init, monkeypatch):
 
 def test_a_gated_model_of_a_base_gets_its_own_address(after_init, monkeypatch):
     def refuse(*_, **__):
-        raise GatedRepoError("gated", response=Mock(headers={}))
+        url = "https://huggingface.co/nobody/encoder/resolve/main/config.json"
+        raise GatedRepoError(f"Cannot access gated repo for url {url}.", response=Mock(headers={}))
 
     monkeypatch.setattr("huggingface_hub.file_download._hf_hub_download_to_cache_dir", refuse)
     after_init(lambda _: hf_hub_download("nobody/encoder", "config.json"))

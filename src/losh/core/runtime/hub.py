@@ -27,6 +27,8 @@ TOKENIZERS = ("tokenizer.json", "vocab.json", "vocab.txt")
 """A model that reads text has one of these."""
 WORDLESS = ("timm/", "facebook/sam2")
 """Models that read none."""
+_ADDRESS = r"://[^/\s]+/(?:api/models/)?(\S+?)/(?:resolve|revision|tree)/"
+"""Of a model's file or listing on the hub."""
 
 
 @contextmanager
@@ -63,7 +65,7 @@ def failed_model(error: BaseException) -> str | None:
         causes.append(cause)
     if not any(type(one).__module__.startswith("huggingface_hub.") for one in causes):
         return None
-    address = re.search(r"://[^/\s]+/(\S+?)/resolve/", " ".join(map(str, causes)))
+    address = re.search(_ADDRESS, " ".join(map(str, causes)))
     return address[1] if address else "the model"
 
 
