@@ -180,7 +180,7 @@ def test_an_edit_of_the_base_scores_the_start_again(copied_data, untrained, tmp_
 WORKFLOW = (
     *(f"core/media/{name}.py" for name in ("images", "masks", "resizing", "stores", "windows")),
     *("core/params/", "core/runtime/", "core/configuration.py", "migrations/", "__init__.py"),
-    *("core/stage/entry.py", "core/stage/startup.py"),
+    *("core/stage/entry.py", "core/stage/startup.py", "core/dataset_traits.py"),
 )
 ALLOWED = {
     "compute_flow": ("data/flow/",),

@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 import av
 import numpy as np
 
+from losh.core.dataset_traits import traits_of
 from losh.core.media.containers import open_container
 from losh.core.media.decoding import shown_stream
 from losh.core.media.pictures import frame_count, is_raw
@@ -154,7 +155,7 @@ def download_sizes(names: Sequence[str], params: Params) -> tuple[float, float]:
 
 def has_windows(name: str, params: Params) -> bool:
     """Whether a dataset's samples are windows around single annotated frames, as A2D's are."""
-    if (kind := params.datasets[name].kind) != "folder":
+    if traits_of(kind := params.datasets[name].kind).is_benchmark:
         return reader_class(kind).protocol == "a2d"
     with suppress(*UNREADABLE):  # download says what is wrong
         survey = _survey(name, params)

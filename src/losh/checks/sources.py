@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from losh.checks.dvc_add_restore import way_to_restore
+from losh.core.dataset_traits import traits_of
 from losh.core.reuse.dvc_files import locked_outs, locked_stages, project_params
 from losh.core.reuse.outdated import first_to_run
 from losh.core.runtime.files import resolve_in_repo
@@ -89,7 +90,7 @@ def _version_of_files(
                 f"{_remedy(name, params)}; nothing was deleted",
             )
     if read:
-        if params.kind == "folder" and found and found.root:
+        if traits_of(params.kind).is_edited and found and found.root:
             _check_losses(data / "raw" / name)
         print(f"note: the files of {name} have changed")
     # DVC's cache of runs would restore the outputs, but not the links in data/sources-unpacked.

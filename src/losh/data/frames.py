@@ -105,11 +105,11 @@ def _extract(
             f"{raw} gave no video that can be read ({len(skipped)} skipped)",
             "Check the report of the download stage",
         )
-    if reader.kind == "folder":  # users replace footage; `frames_digest` changes with params too
+    if reader.traits.is_edited:  # footage is replaced; `frames_digest` changes with params too
         footage = [replace(video, mask_files=()) for video in videos if video.video in rows]
         for name, digest in video_versions(reader.root, footage, scratch).items():
             rows[name]["source_digest"] = digest
-    if reader.kind != "folder":  # whose instances a user names
+    if not reader.traits.has_own_labels:
         _note_unnamed(reader.name, rows)
     cache.link({name: packed[name] for name in rows}, ".zip")
     cache.prune(packed[name] for name in rows)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from safetensors import SafetensorError, safe_open
 
+from losh.core.dataset_traits import traits_of
 from losh.core.reuse.added_files import INDEXED, added_digests
 from losh.core.runtime.files import fingerprint, read_json, sha256_of, write_json
 from losh.data.clips.samples import fold_text, protocol_of, read_expressions
@@ -39,9 +40,10 @@ class TrainingPart:
         """Read a dataset's part; `validates` says whether train.validation_fraction is above 0."""
         index = read_json(root / "frames" / name / "index.json", "dvc repro")
         table = read_expressions(root / "short_text" / f"{name}.csv")
-        is_own = index.get("kind") == "folder"
-        rows = table[table["split"].isin(["train", VALID] if is_own and validates else ["train"])]
-        return cls(name, root, index, rows.drop(columns=[*_OF_SCORES] * is_own, errors="ignore"))
+        traits = traits_of(index.get("kind"))
+        splits = ["train", VALID] if traits.validates_on_valid and validates else ["train"]
+        rows, unread = table[table["split"].isin(splits)], [*_OF_SCORES] * traits.has_own_labels
+        return cls(name, root, index, rows.drop(columns=unread, errors="ignore"))
 
     @property
     def videos(self) -> set[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from losh.core.dataset_traits import traits_of
 from losh.data.sampling import draw
 
 if TYPE_CHECKING:
@@ -66,8 +67,8 @@ def _dispensable(subjects: dict[str, set[str]], name: str, params: Params) -> se
 
 def valid_videos(name: str, expressions: pd.DataFrame, params: Params) -> set[str]:
     """Return the videos of the split `valid`, if the dataset is a user's folder."""
-    is_own = params.datasets[name].kind == "folder"
-    return set(expressions["video"][expressions["split"] == VALID]) if is_own else set()
+    is_used = traits_of(params.datasets[name].kind).validates_on_valid
+    return set(expressions["video"][expressions["split"] == VALID]) if is_used else set()
 
 
 def share_of(

@@ -56,7 +56,7 @@ def _score_sample(
     t, truths = frame_of(sample), wanted.truths(sample)
     truth, best, scores = truths[sample.instance], predicted.best, predicted.scores
     codes, true_code = predicted.masks, encode_mask(truth)
-    is_absent = setup.store.index["kind"] == "folder" and not truth.any()
+    is_absent = setup.store.traits.may_be_absent and not truth.any()
     streams = setup.named_streams(predicted.streams)
     kind, single_frame = baselines.kind(sample, t, truths)
     masks = {MODEL: decode(codes[best])} | baselines.masks(sample, truths)

@@ -284,7 +284,7 @@ def _masks_of(
     both = (
         setup.model.with_both_streams() if isinstance(setup, ModelSetup) and setup.model else None
     )
-    if both is None or shown.sample is None or setup.store.index["kind"] == "folder":
+    if both is None or shown.sample is None or setup.store.traits.is_edited:
         return {"joint": scored}, "joint"
     [(_, predicted)] = both.annotated_frames(SampleSet([shown.sample], setup.store, setup.root))
     short, joint = predicted.streams[1], predicted.masks[predicted.best]

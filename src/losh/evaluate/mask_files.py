@@ -18,6 +18,7 @@ import cv2
 import numpy as np
 from PIL import Image
 
+from losh.core.dataset_traits import traits_of
 from losh.core.media.images import open_image
 from losh.core.reuse.digests import files_below, remembered
 from losh.core.runtime.files import OpenFiles, add_to_zip, atomic_write
@@ -52,7 +53,12 @@ class MaskNames:
     @property
     def folder(self) -> str:
         """The folder above the videos in a written zip, with its slash."""
-        return "" if self.index["kind"] == "folder" else _FOLDERS.get(self.index["protocol"], "")
+        return _FOLDERS.get(self._benchmark, "")
+
+    @property
+    def _benchmark(self) -> str:
+        """The protocol whose published names the masks have, if any."""
+        return self.index["protocol"] if traits_of(self.index["kind"]).is_benchmark else ""
 
     def expression(self, row: Any) -> str:
         """Return VIDEO/EXPRESSION. Only DAVIS numbers the expressions of each set anew."""
@@ -64,7 +70,7 @@ class MaskNames:
         """Return the name of a frame's picture, or else that of its annotation's file."""
         if names := self.index["videos"][video]["frame_names"]:
             return names[t]
-        counts_from_one = self.index["protocol"] == "a2d" and self.index["kind"] != "folder"
+        counts_from_one = self._benchmark == "a2d"
         return f"{t + 1 if counts_from_one else t:05d}"
 
     def mask(self, row: Any, t: int) -> str:

@@ -11,6 +11,7 @@ from typing import Any
 
 import numpy as np
 
+from losh.core.dataset_traits import traits_of
 from losh.core.media.masks import areas_of, iou
 from losh.core.media.stores import FrameStore
 from losh.data.clips.samples import Sample
@@ -161,7 +162,7 @@ class Baselines:
 
     def masks(self, sample: Sample, truths: dict[str, np.ndarray]) -> dict[str, np.ndarray]:
         """Predictor -> its mask; `truths` are the frame's true masks by instance."""
-        if self.wanted and self.index["kind"] == "folder":
+        if self.wanted and traits_of(self.index["kind"]).has_own_labels:
             areas = {name: int(np.count_nonzero(mask)) for name, mask in truths.items()}
             groups = self.index["videos"][sample.video].get("unions", {})
             chosen = trivial_objects(sample.long, areas, groups)

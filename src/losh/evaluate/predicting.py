@@ -103,7 +103,7 @@ class ModelMasks(MaskSource):
         batches, missing = self.batches(wanted), dict[int, Any]()
         # Unless `Predictor.by_video`, sentences are encoded together, which decides last bits.
         texts = {text for one in wanted.samples for text in (one.long, one.short)}
-        together = "" if self.store.index["kind"] == "folder" else fingerprint(sorted(texts))
+        together = "" if self.store.traits.is_edited else fingerprint(sorted(texts))
         for number in numbers:
             key = together, [*map(self._question, batch := batches[number])]
             if (values := self._read(key, [one.video for one in batch])) is None:

@@ -7,6 +7,7 @@ from typing import Any
 
 import pandas as pd
 
+from losh.core.dataset_traits import traits_of
 from losh.data.clips.samples import build_samples
 from losh.evaluate.annotated_frames import score_samples
 from losh.evaluate.main_scores import ABSENT_SAMPLES
@@ -109,7 +110,7 @@ def protocol_of(index: dict[str, Any], whole_videos: bool = False) -> Protocol:
         whole_videos: score a user's folder by J and F even if only some frames have masks.
     """
     protocol = PUBLISHED[index["protocol"]]
-    if index["kind"] != "folder":
+    if traits_of(index["kind"]).is_benchmark:
         return protocol
     if isinstance(protocol, WholeVideos) or whole_videos:
         protocol = WholeVideos(score_own_videos)

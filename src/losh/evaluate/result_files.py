@@ -117,7 +117,7 @@ def _marks(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, str]:
 
 def _model_labels(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, str]:
     """Say which scored sentences of a user's folder have a model's masks as their truth."""
-    if setup.store.index["kind"] != "folder":
+    if not setup.store.traits.has_own_labels:
         return {}
     table = read_expressions(setup.root / "short_text" / f"{setup.store.root.name}.csv")
     scored = table[table["video"].isin({row.video for row in rows})]

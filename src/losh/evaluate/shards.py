@@ -37,7 +37,7 @@ class SampleShard:
         self._of_video = cache(lambda video: _identity(setup, video))
         # Unless `Predictor.by_video`, sentences are encoded together, which decides last bits.
         texts = sorted({text for sample in samples for text in (sample.long, sample.short)})
-        self._texts = "" if setup.store.index["kind"] == "folder" else fingerprint(texts)
+        self._texts = "" if setup.store.traits.is_edited else fingerprint(texts)
         for batch in self._batches:
             if part := setup.finished.read(self._identity(batch)):
                 for sample, values in zip(batch, part.values, strict=True):
@@ -85,7 +85,7 @@ class VideoShard:
     def __init__(self, setup: ModelSetup, expressions: pd.DataFrame) -> None:
         self._setup, self._skipped = setup, list[str]()
         # A folder's sets only group the scores. A model may weigh a video's sentences together.
-        is_folder = setup.store.index["kind"] == "folder"
+        is_folder = setup.store.traits.has_own_labels
         sets = pd.Series("", expressions.index) if is_folder else expressions["expression_set"]
         groups = list(expressions.groupby([sets, "video"]))
         self._groups = groups[setup.processes.rank :: setup.processes.world]

@@ -70,7 +70,7 @@ class NetworkSegmenter(Segmenter):
 
     def _predictor_for(self, wanted: SampleSet) -> Predictor:
         """Keep the videos of a user's folder apart, since the user edits them one by one."""
-        return replace(self.predictor, by_video=wanted.store.index["kind"] == "folder")
+        return replace(self.predictor, by_video=wanted.store.traits.is_edited)
 
     def with_both_streams(self) -> Segmenter | None:
         """Return a copy that also predicts the short stream; None if there is no unused one."""

@@ -10,6 +10,7 @@ from torch import Tensor
 from torch.nn.functional import softplus
 from torch.utils.checkpoint import checkpoint
 
+from losh.core.dataset_traits import traits_of
 from losh.core.params import ConsistencyParams, LossParams, Params
 from losh.networks.losh.contract import RVOSPipeline
 from losh.networks.losh.losses import (
@@ -57,7 +58,7 @@ def learns_absence(params: Params) -> bool:
     A dense head has one query, whose own losses empty its mask.
     """
     kinds = (one.kind for name, one in params.datasets.items() if name in params.train.datasets)
-    return "folder" in kinds and not params.pipeline.is_dense
+    return any(traits_of(kind).may_be_absent for kind in kinds) and not params.pipeline.is_dense
 
 
 class Criterion:

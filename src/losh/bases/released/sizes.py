@@ -6,6 +6,7 @@ They go by the scored dataset, not by the file. Sources: `configs/` of MTTR and 
 
 from typing import Any
 
+from losh.core.dataset_traits import traits_of
 from losh.core.params import EvaluateParams
 from losh.errors import UserError
 
@@ -50,7 +51,7 @@ def sides_on(config: dict[str, Any], kind: str, scoring: EvaluateParams | None) 
     """
     from losh.data.datasets.reader import reader_class  # imports OpenCV
 
-    protocol = None if kind == "folder" else str(reader_class(kind).protocol)
+    protocol = str(reader_class(kind).protocol) if traits_of(kind).is_benchmark else None
     base, published = config["model"]["base"], published_sides(config, protocol)
     is_told = {"short_side", TRAINED_ON} & config["imported"].keys()
     is_given = scoring is not None and scoring.short_side

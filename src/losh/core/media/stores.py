@@ -12,6 +12,7 @@ import cv2
 import h5py
 import numpy as np
 
+from losh.core.dataset_traits import DatasetTraits, traits_of
 from losh.core.media.images import VOID, decode_image
 from losh.core.media.masks import Rle, decode
 from losh.core.runtime.files import OpenFiles, quoted, read_json
@@ -90,6 +91,11 @@ class FrameStore(_Store):
         super().__init__(root)
         for row in self.videos.values():
             row.setdefault("usable_frames", row.get("num_frames"))  # format 1 lacks it
+
+    @property
+    def traits(self) -> DatasetTraits:
+        """Those of the dataset's kind."""
+        return traits_of(self.index.get("kind"))
 
     def frames_digest(self, video: str) -> str:
         """Return a digest of a video's stored frames, which a change of its masks leaves alone."""

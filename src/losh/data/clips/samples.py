@@ -100,7 +100,7 @@ def build_samples(
 
     `protocol` is by default that of the split train, or else that of the scores.
     """
-    window, may_be_absent = store.index["window"], store.index.get("kind") == "folder"
+    window, may_be_absent = store.index["window"], store.traits.may_be_absent
     protocol = protocol or protocol_of(store.index, "train" if train else "test")
     protocol = "a2d" if dense and protocol != "refcoco" else protocol
     left_out: Counter = Counter()

@@ -15,6 +15,7 @@ from itertools import groupby
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+from losh.core.dataset_traits import traits_of
 from losh.data.datasets.archives import ARCHIVES, LARGE, form_of, members, plain_name, unusable
 from losh.data.datasets.duplicate_parts import IGNORED, Candidate, require_copy
 from losh.data.datasets.reader import DatasetReader, reader_class
@@ -279,7 +280,7 @@ def discover(source: Path, kind: str, above: tuple[Names, ...] = ((),)) -> Disco
 def _is_settled(found: Discovery, kind: str) -> bool:
     """Whether deeper folders may add nothing."""
     # One's own folder is in one place: predictions/masks must never stand in for masks.
-    return not found.missing() or (kind == "folder" and bool(found.parts()))
+    return not found.missing() or (traits_of(kind).is_in_one_place and bool(found.parts()))
 
 
 def base_of(path: str, place: Path) -> Path | None:
@@ -411,7 +412,7 @@ def _offer(
         # Beside a whole dataset, a tar whose name tells nothing may hold an optional part.
         if is_whole and is_slow and sought.isdisjoint(found._resembled(other) or unnamed):
             offer.unopened.append(place)
-        elif form and not (is_usable and kind == "folder"):
+        elif form and not (is_usable and traits_of(kind).is_in_one_place):
             try:
                 archive = _look_into(found, place, [(*start, *names[:-1]) for start in above])
                 if archive.holds or (archive.has_archives and not is_whole):

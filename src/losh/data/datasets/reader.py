@@ -14,6 +14,7 @@ from typing import Any, ClassVar
 
 import numpy as np
 
+from losh.core.dataset_traits import DatasetTraits, traits_of
 from losh.core.media.decoding import read_bytes
 from losh.core.media.images import FETCH_AGAIN
 from losh.core.media.masks import Rle, encode_mask
@@ -187,6 +188,11 @@ class DatasetReader(ABC):
     @abstractmethod
     def protocol(self) -> str:
         """The protocol of its scores: a2d, youtube_vos, davis, refcoco or mevis."""
+
+    @property
+    def traits(self) -> DatasetTraits:
+        """Those of its kind."""
+        return traits_of(self.kind)
 
     def protocol_of(self, split: str) -> str:
         """Return the protocol by which a split's videos are stored, trained on and validated."""

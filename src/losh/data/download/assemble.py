@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from losh.core.dataset_traits import traits_of
 from losh.core.reuse.digests import remembered
 from losh.core.runtime.files import fingerprint
 from losh.data.datasets.discovery import MARKS, Archive, Discovery, base_of, discover
@@ -102,8 +103,8 @@ def _say_origins(
     kind: str, found: Discovery, whole: Discovery, opened: list[tuple[Path, Discovery]]
 ) -> None:
     lines = origins(found, whole, opened)
-    is_own_folder = kind == "folder" and found.root == found.source  # nothing was chosen
-    if not (whole.missing() or is_own_folder):  # with a missing part, nothing is read yet
+    is_given = traits_of(kind).is_in_one_place and found.root == found.source
+    if not (whole.missing() or is_given):  # with a missing part, nothing is read yet
         print(*lines, sep="\n")
 
 

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from losh.core.dataset_traits import traits_of
 from losh.core.media.resizing import InputSize
 from losh.core.media.windows import window_around
 from losh.core.params import Params
@@ -87,7 +88,7 @@ def wanted_frames(index: dict[str, Any], params: Params) -> dict[str, Wanted]:
             needed = len(frames) * sum(
                 recipe.frame_bytes(*size.size_of(row["height"], row["width"]))
             )
-            if not (index.get("kind") == "folder" and row["split"] == "valid"):  # of the training
+            if not (row["split"] == "valid" and traits_of(index.get("kind")).validates_on_valid):
                 if needed > min(room, MOST_VIDEO_BYTES):
                     continue
                 room -= needed
