@@ -130,6 +130,7 @@ def test_a_ref_to_a_tree_loses_no_row_silently(lab):
     assert "DVC could not save it" in lab.now("--rows base", fails=True)
     lab.run("git tag -d mine")
     lab.run(f"git update-ref {(ref := f'refs/losh/trees/{tree}')} {tree}")  # as 0.17.0 did
+    upgrade_data(lab.root / "params.yaml")
     lab.now("--rows base")
     assert "ablation-sgmg-base-0" in lab.run("git for-each-ref refs/exps")
     assert lab.run(f"git rev-parse {ref}^{{tree}}").strip() == tree

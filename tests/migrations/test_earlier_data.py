@@ -57,7 +57,7 @@ def test_upgrade_counts_missing_videos_as_the_stages_do(tmp_path, monkeypatch, c
         write_json(data / file, {"videos": {}})
     (data / "short_text").mkdir()
     shutil.copy(data / "raw/mine/expressions.csv", data / "short_text/mine.csv")
-    monkeypatch.setattr("losh.commands.upgrade._measure_stored_data", lambda _: None)
+    monkeypatch.setattr("losh.commands.upgrade_data._measure_stored_data", lambda _: None)
 
     def train(digests):
         write_json(data / "train_data.json", {"datasets": digests})

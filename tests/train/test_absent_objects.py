@@ -12,11 +12,13 @@ from fixtures.study import write_folder
 from fixtures.tiny_training import TINY_FRAMES, constant_flow, store_dataset, tiny_raw
 
 import losh
+from losh.commands.upgrade_data import upgrade_data
 from losh.core.configuration import check_params
 from losh.core.params import FolderParams
-from losh.data.train_data import describe_train_data
+from losh.core.runtime.files import sha256_of
+from losh.data.train_data import artefact_files, describe_train_data
 from losh.train.run_folder import planned_run
-from losh.train.saved_runs import STATE, Run, note_start
+from losh.train.saved_runs import STATE, Run
 from losh.train.training import train
 
 LABELLED = (1, 6)
@@ -100,16 +102,22 @@ def test_mttr_learns_no_other_object_where_its_best_mask_must_be_empty(absence):
     assert total(absent, shown) != total(absent, replace(shown, masks=shown.masks[-1:], referred=0))
 
 
-@pytest.mark.parametrize(("labelled", "resumes"), [((1, 2), True), (LABELLED, False)])
-def test_a_checkpoint_of_0_17_resumes_only_on_the_same_samples(
-    labelled, resumes, tmp_path, monkeypatch, capsys
+@pytest.mark.parametrize("release", ["0.17.0", "0.18.0"])
+@pytest.mark.parametrize("labelled", [(1, 2), LABELLED])
+def test_after_an_upgrade_a_checkpoint_resumes_only_on_the_same_samples(
+    release, labelled, tmp_path, monkeypatch
 ):
-    params = prepared(tmp_path, monkeypatch, labelled=labelled)
-    new = planned_run(params, tmp_path / "data", tmp_path / "scratch")
-    parts = "parameters", "data", "weights to start from", "versions of libraries"
-    old = Run(new.folder.with_name("old"), {k: new.inputs[k] for k in parts} | {"code": "0.17.0"})
-    old.write()
+    monkeypatch.chdir(tmp_path)
+    params, data = prepared(tmp_path, monkeypatch, labelled=labelled), tmp_path / "data"
+    new = planned_run(params, data, tmp_path / "scratch")
+    inputs, has_absent = new.inputs | {"code": release}, labelled == LABELLED
+    if release == "0.17.0":
+        whole = {part: sha256_of(file) for part, file in artefact_files("d", data).items()}
+        inputs["data"] = {"datasets": {"d": whole}}
+    elif has_absent:
+        inputs["use of frames without the object"] = True
+    (old := Run(new.folder.with_name("old"), inputs)).write()
     (old.folder / STATE).touch()
-    assert bool(new.similar()) == resumes
-    note_start(new.folder, new.inputs)
-    assert ("frames without the object changed" in capsys.readouterr().out) != resumes
+    monkeypatch.setattr("losh.commands.upgrade_data.load_params", lambda _: params)
+    upgrade_data(tmp_path / "params.yaml")
+    assert bool(new.similar()) == (release == "0.18.0" or not has_absent)

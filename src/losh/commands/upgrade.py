@@ -1,9 +1,7 @@
 """`losh upgrade`: bring params.yaml and a project's files to the installed version."""
 
 import copy
-import json
 from collections.abc import Iterator
-from contextlib import chdir, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -16,15 +14,12 @@ from losh.core.configuration import (
     add_defaults,
     base_names,
     check_params,
-    load_params,
     parse_yaml,
     read_text,
     read_yaml,
 )
-from losh.core.params import Params
 from losh.core.recipes import PARAMS, RECIPES, TEMPLATE, keep_copy
-from losh.core.runtime.files import atomic_write, read_json, sha256_of, write_json
-from losh.core.runtime.layout import DATA_METRICS, SCRATCH
+from losh.core.runtime.files import atomic_write
 from losh.errors import UserError
 from losh.migrations.parameters import translate
 
@@ -39,92 +34,10 @@ def upgrade(path: Path = PARAMS) -> None:
     if is_project and update_files(path.parent):
         print("Commit these files with git")
     upgrade_params(path)
-    if path.name == PARAMS.name and path.with_name("data").is_dir():
-        _measure_stored_data(path)
-        params = load_params(path)
-        with chdir(path.parent), _same_training_data(params):  # sources are relative to it
-            for name in params.datasets:
-                with suppress(UserError, OSError, KeyError):  # their stage makes such data again
-                    _count_missing_videos(name, is_trained=params.train.epochs > 0)
+    if path.name == PARAMS.name:
+        from losh.commands.upgrade_data import upgrade_data  # imports OpenCV and pandas
 
-
-@contextmanager
-def _same_training_data(params: Params, data: Path = Path("data")) -> Iterator[None]:
-    """Keep finished and stopped trainings valid across a block that only rewrites records.
-
-    They know their data by digests, which earlier releases took of whole files, with the test data.
-    """
-    from losh.data.train_data import TrainingPart, artefact_files
-
-    def parts(name: str) -> dict[str, str]:
-        return TrainingPart.of(name, data, params.train.validation_fraction > 0).digests()
-
-    before: dict[str, tuple[str, str]] = {}
-    for name in params.train.datasets:
-        files = artefact_files(name, data) | {"features": data / "features" / name / "index.json"}
-        with suppress(UserError, OSError, KeyError):  # their stage makes such data again
-            whole = {part: sha256_of(file) for part, file in files.items() if file.is_file()}
-            before |= {one: (name, part) for part, one in (*whole.items(), *parts(name).items())}
-    yield
-    now = {name: parts(name) for name in {name for name, _ in before.values()}}
-    records = data / "train_data.json", *SCRATCH.glob("train/*/inputs.json")
-    for file in filter(Path.is_file, records):
-        text = stored = read_text(file)
-        for digest, (name, part) in before.items():
-            text = text.replace(digest, now[name][part])
-        if text != stored:
-            write_json(file, json.loads(text))
-
-
-def _count_missing_videos(name: str, is_trained: bool, data: Path = Path("data")) -> None:
-    """Add the count that data up to 0.10.0 lack, wherever the stages now write it.
-
-    Else scores lack their mark, and the next run of download outdates the flow and the training.
-    """
-    from losh.data.datasets.sources import MISSING
-    from losh.data.download.prepare import missing_videos
-    from losh.data.sample_digest import record_left_out
-
-    record, index = data / "raw" / name / "dataset.json", data / "frames" / name / "index.json"
-    dataset = read_json(record, "dvc repro")
-    if MISSING in dataset or dataset["media"] == "embedded":
-        return
-    try:
-        missing = missing_videos(record.parent)
-    except UserError as error:
-        if not dataset["complete"]:
-            print(
-                f"note: the missing videos of {name} cannot be counted ({error.what}). Run "
-                "`losh upgrade` again when its files are there, before `dvc commit`"
-            )
-        return
-    if not missing:
-        return
-    if index.is_file():
-        write_json(index, read_json(index, "dvc repro") | {MISSING: missing})
-        train_data = data / "train_data.json"
-        if is_trained and train_data.is_file() and (data / "model/model.safetensors").is_file():
-            record_left_out(read_json(train_data, "dvc repro")["datasets"], data, data / "model")
-    # Last, so that a stopped upgrade is done again.
-    whole = {"complete": False} if dataset["kind"] == "folder" else {}
-    write_json(record, dataset | whole | {MISSING: missing})
-    print(f"counted the missing videos of {name}; `dvc commit` them (docs/reference/upgrading.md)")
-
-
-def _measure_stored_data(path: Path) -> None:
-    """Write the metrics that data of an earlier release lack: `dvc commit` needs all outputs."""
-    from losh.data.flow.quality import write_flow_metrics  # imports OpenCV and pandas
-    from losh.short_text.quality import write_text_metrics
-
-    params, data, out = load_params(path), path.with_name("data"), path.parent / DATA_METRICS
-    for name in params.datasets:
-        # Data that are missing, or too old to read, are made again by their stage.
-        with suppress(UserError, OSError, KeyError):
-            if not (out / name / "short_text.json").exists():
-                write_text_metrics(name, params.short_text.mode, data, out)
-        with suppress(UserError, OSError, KeyError):
-            if not (out / name / "flow.json").exists():
-                write_flow_metrics(name, data, out)
+        upgrade_data(path)
 
 
 def upgrade_params(path: Path = PARAMS) -> None:

@@ -56,16 +56,6 @@ class TrainingPart:
         """Its long and short texts, as the cache of features spells them."""
         return {*map(fold_text, [*self.rows["text"], *self.rows["short_text"]])}
 
-    def has_absent_objects(self) -> bool:
-        """Whether an annotated frame lacks the object of one of its video's sentences."""
-        videos = self.index["videos"]
-        return any(
-            row.instance not in videos[row.video]["instances"].get(str(t), ())
-            for row in self.rows.itertuples()
-            if row.video in videos
-            for t in videos[row.video]["annotated"]
-        )
-
     def digests(self) -> dict[str, str]:
         """Digest it by artefact. An index has the digests of the files that it names."""
         found, folders = (

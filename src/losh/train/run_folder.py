@@ -14,10 +14,8 @@ from losh.core.runtime.distributed import Processes, require_shared_folder
 from losh.core.runtime.files import content_digest, fingerprint, link, read_json, resolve_in_repo
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import keep_newest, locked, prune
-from losh.data.train_data import TrainingPart
 from losh.errors import UserError
 from losh.train.continuation import continue_earlier
-from losh.train.criterion import learns_absence
 from losh.train.saved_runs import BEST, LAST, MICRO_BATCH, STATE, Run, refuse_unattended_start
 from losh.train.start_weights import start_file
 from losh.train.trainer import TrainingState
@@ -156,17 +154,7 @@ def run_inputs(params: Params, root: Path, key: CacheKey) -> dict[str, Any]:
     return {
         "parameters": key.params | ours,
         "data": read_json(root / "train_data.json", "dvc repro train_data"),
-        # Checkpoints up to 0.17.0 count their steps without such samples, and must not resume.
-        **({"use of frames without the object": True} if _reads_absent(params, root) else {}),
         "weights to start from": sorted(set(files)),
         "code": fingerprint(key.files),
         "versions of libraries": key.libraries,
     }
-
-
-def _reads_absent(params: Params, root: Path) -> bool:
-    """Whether the training or its validation reads frames of a folder that lack their object."""
-    validates = params.train.validation_fraction > 0
-    own = (name for name in params.train.datasets if params.datasets[name].kind == "folder")
-    parts = (TrainingPart.of(name, root, validates) for name in own)
-    return learns_absence(params) and any(part.has_absent_objects() for part in parts)

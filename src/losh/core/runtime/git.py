@@ -97,8 +97,8 @@ def require_tracked(names: Iterable[str]) -> None:
         )
 
 
-def prepare_collection(project: Path) -> None:
-    """See to it that DVC can fetch an experiment from its copy; it hides a failure to do so.
+def require_whole_history(project: Path) -> None:
+    """Refuse a project into which DVC cannot fetch an experiment; it hides that failure.
 
     Raises:
         UserError: the project is a shallow clone.
@@ -110,12 +110,6 @@ def prepare_collection(project: Path) -> None:
             f"{project} is a shallow clone, where DVC loses queued and temporary experiments",
             "Run `git fetch --unshallow` there, then start the experiment again",
         )
-    # 0.17.0 kept the code of ablation rows by refs to trees, and libgit2's fetch fails at those.
-    listed = git(project, "for-each-ref", "--format=%(objecttype) %(refname)", "refs/losh/trees")
-    for kind, ref in map(str.split, (listed or "").splitlines()):
-        wrap = "-c", "user.name=losh", "-c", "user.email=", "commit-tree", "-m", "A row's code", ref
-        if kind == "tree" and (commit := git(project, *wrap)):
-            git(project, "update-ref", ref, commit.strip())
 
 
 def require_collectable() -> None:
@@ -126,7 +120,7 @@ def require_collectable() -> None:
     """
     if (project := project_folder()) == Path.cwd():
         return
-    prepare_collection(project)
+    require_whole_history(project)
     name, start = (os.environ.get(f"DVC_EXP_{part}", "") for part in ("NAME", "BASELINE_REV"))
     other = git(project, "log", "-1", "--format=%ct", f"refs/exps/{start[:2]}/{start[2:]}/{name}")
     queued = git(Path(), "log", "-1", "--format=%ct", "refs/exps/exec/EXEC_MERGE")

@@ -20,7 +20,7 @@ from losh.core.params import Params
 from losh.core.params.start import Start
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import fingerprint
-from losh.core.runtime.git import git, prepare_collection
+from losh.core.runtime.git import git, require_whole_history
 from losh.core.runtime.plugin import has_tool
 from losh.errors import UserError
 from losh.experiments.ablation import pretrained
@@ -132,7 +132,7 @@ def _start(
     seeds: list[int], changes: list[str], base: str | None, wanted: list[str] | None, now: bool
 ) -> tuple[int, str]:
     """Run or queue the missing rows; return their number, and words on the others."""
-    prepare_collection(Path.cwd())
+    require_whole_history(Path.cwd())
     with only_ablation():
         params, first = load_params(), project_params()
         own = flat(first)
