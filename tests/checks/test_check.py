@@ -10,8 +10,9 @@ from fixtures.local_hub import hub as hub
 from fixtures.tiny_training import shipped
 from safetensors.numpy import save_file
 
-from losh.checks.check import STAGES, check_inputs
+from losh.checks.check import check_inputs
 from losh.checks.models import loaded_models
+from losh.checks.named_files import STAGES
 from losh.core.configuration import check_params
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import content_digest

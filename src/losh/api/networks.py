@@ -10,7 +10,7 @@ from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.optim.swa_utils import AveragedModel
 
-from losh.checks.check import import_released
+from losh.checks.named_files import import_released
 from losh.checks.stage_needs import require_settings
 from losh.core.configuration import check_params, read_yaml
 from losh.core.dotted import ABSENT, edits, value_at, with_values

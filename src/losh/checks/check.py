@@ -14,23 +14,27 @@ from typing import Any
 from losh.checks.building import build_networks
 from losh.checks.disk import check_disk
 from losh.checks.dvc_add import BASELINE, require_stored
-from losh.checks.dvc_add_restore import way_to_restore
 from losh.checks.models import (
     NamedFile,
     checks_of,
     code_of_stages,
     fetch_from_libraries,
-    is_flow_file,
-    is_path,
     loaded_models,
     warned,
+)
+from losh.checks.named_files import (
+    STAGES,
+    files_by_stage,
+    import_released,
+    named_digests,
+    named_files,
+    require_file,
 )
 from losh.checks.stage_needs import require_scored_model, require_settings
 from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.no_effect import unread_keys, unread_notes
 from losh.core.params.risks import risk_notes
-from losh.core.recipes import recipe_files
 from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, library_versions
 from losh.core.reuse.cache_users import note_checkout, note_experiment, require_writable_cache
 from losh.core.reuse.dvc_files import missing_params, project_params
@@ -38,11 +42,9 @@ from losh.core.reuse.outdated import outdated_makers
 from losh.core.reuse.run_cache import enter_equal_runs
 from losh.core.reuse.watching import NAMED_FILES, OUTPUTS
 from losh.core.runtime.files import (
-    content_digest,
     fingerprint,
     project_folder,
     read_json,
-    resolve_in_repo,
     write_json,
 )
 from losh.core.runtime.git import require_tracked
@@ -54,20 +56,8 @@ from losh.core.stage.entry import TRIAL
 from losh.core.stage.recovery_hints import uncommitted_values
 from losh.errors import DISKS, UserError
 from losh.evaluate.metric_names import require_free_names
-from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.train.features.check import check_features
 from losh.train.features.plan import recipes
-
-STAGES = (
-    "download",
-    "parse_text",
-    "compute_flow",
-    "compute_features",
-    "find_candidates",
-    "train",
-    "evaluate",
-)
-"""Each has its own file, so that a changed file reruns only the stages that read it."""
 
 
 def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
@@ -118,7 +108,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     watch_sources(params, out)
     for code in codes.values():
         code.write_digest(out.with_name("code"))
-    watched = _files_by_stage(params, named) | {"datasets": list(_dataset_folders(params))}
+    watched = files_by_stage(params, named) | {"datasets": list(_dataset_folders(params))}
     require_stored([*dict.fromkeys(path for paths in watched.values() for path in paths)])
     write_json(
         NAMED_FILES,
@@ -135,15 +125,6 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     note_experiment()
 
 
-def _files_by_stage(params: Params, named: list[NamedFile]) -> dict[str, list[Path]]:
-    """Return the named files that count for each stage. The later stages share their networks."""
-    files = {stage: [one.path for one in named if stage in one.stages] for stage in STAGES}
-    later = ("compute_features", "find_candidates", "train", "evaluate")
-    networks = [path for stage in later for path in files[stage]]
-    networks += filter(None, [params.train.start.file])
-    return files | dict.fromkeys(later, networks)
-
-
 def require_runnable(params: Params) -> None:
     """Raise the UserError by which these parameters cannot run here; write no output."""
     _checked_run(params, Path("data"), must_fetch=True)
@@ -156,7 +137,7 @@ def _checked_run(
     checks_of(params).require_settings()
     named = list(named_files(params))
     for file in named:
-        require(file, data / "model")
+        require_file(file, data / "model")
     require_settings(params)
     import_released(params)
     require_scored_model(params)
@@ -165,13 +146,7 @@ def _checked_run(
     models = fetch_models(params)
     codes = code_of_stages(params)
     _require_tracked_code(codes.values())
-    read = {"train.start_from": params.train.start.file}  # of a released checkpoint, its conversion
-    digest_of = {
-        file.key: _checked_masks(file.path, data)
-        if file.is_masks
-        else content_digest(read.get(file.key) or file.path)
-        for file in named
-    }
+    digest_of = named_digests(params, named, data)
     for note in build_networks(params, codes, (digest_of, models)):
         print(note)
     return named, digest_of, models, codes
@@ -213,25 +188,6 @@ def _require_tracked_code(stages: Iterable[StageCode]) -> None:
             missing = (path for path in code.imports.tried if not os.path.exists(path))
             used |= set(map(code.name_of, missing))
     require_tracked(name for name in used if not (name in listed and os.path.exists(name)))
-
-
-def _checked_masks(path: Path, data: Path) -> str:
-    """Refuse a folder or zip that holds no masks or is an output; return its digest."""
-    from losh.evaluate.mask_files import MaskFiles, masks_digest  # imports OpenCV
-
-    if _lies_in(path, data / "evaluate"):
-        raise UserError(
-            f"params.yaml: train.start_from names {path}, which DVC deletes before it evaluates",
-            "Copy it to another folder, such as checkpoints/",
-        )
-    MaskFiles(path)
-    return masks_digest(path)
-
-
-def _lies_in(path: Path, output: Path) -> bool:
-    # The file itself may be a link: into this folder, or out of it into DVC's cache.
-    output = resolve_in_repo(output).resolve()
-    return any(place.resolve().is_relative_to(output) for place in (path, path.parent))
 
 
 def _dataset_folders(params: Params) -> Iterator[Path]:
@@ -303,36 +259,6 @@ def require_watched_params(path: Path = Path("params.yaml")) -> None:
         )
 
 
-def import_released(params: Params) -> None:
-    """Write a model file beside a released checkpoint that `train.start_from` names.
-
-    Raises:
-        UserError: another model file is there.
-    """
-    source, out = params.train.start.source, params.train.start.file
-    if source is None or out is None or source == out:
-        return
-    from losh.bases.released.convert import (  # slow, and seldom needed
-        import_checkpoint,
-        is_made_of,
-        refresh_import,
-    )
-
-    if out.exists() and params.model.has_own_base and not is_made_of(source, out):
-        what = f"train.start_from takes a model file, and {source} holds only weights"
-        raise UserError(what, f"Name {out}, if you made it of them")
-    if out.exists() and not is_made_of(source, out):
-        raise UserError(
-            f"{out} exists, but is not made of {source} as it is now",
-            "Name it in train.start_from, or remove it",
-        )
-    if not out.exists():
-        print(f"{source}: {import_checkpoint(source, out)}")
-        print(f"wrote {out}. Other sizes: `losh import-checkpoint`")
-    elif refresh_import(source, out):
-        print(f"wrote {out} again: the code that converts {source} has changed")
-
-
 def refuse_links(data: Path) -> None:
     """Refuse an output folder that is a link out of the repository, which DVC does not accept.
 
@@ -348,84 +274,3 @@ def refuse_links(data: Path) -> None:
                 f"{folder} is a symbolic link out of the repository, where DVC keeps no outputs",
                 f"Put the whole repository on that disk, or scratch/ and DVC's cache ({DISKS})",
             )
-
-
-def named_files(params: Params) -> Iterator[NamedFile]:
-    """Return every file that `params` names, whether it exists or not.
-
-    Names that a library resolves (a hub's, ptlflow's, torchvision's) are not files, and `embedded`
-    is part of the code.
-    """
-    if params.short_text.overrides is not None:
-        yield NamedFile(
-            "short_text.overrides",
-            resolve_in_repo(Path(params.short_text.overrides)),
-            ("parse_text",),
-            "Give a CSV with the columns long,short, or null",
-        )
-    if params.flow.has_weights and is_flow_file(params.flow.checkpoint):
-        yield NamedFile(
-            "flow.checkpoint",
-            resolve_in_repo(Path(params.flow.checkpoint)),
-            ("compute_flow",),
-            "Give embedded, a ptlflow checkpoint's name or a file's path",
-        )
-    if params.model.backbone.is_frozen:
-        for frozen in frozen_weights(params.model):
-            if frozen.is_folder and frozen.key != "model.text_encoder":
-                advice = "Give a hub name@commit, or the folder of a model"
-                yield NamedFile(frozen.key, frozen.folder, ("train", "evaluate"), advice, True)
-    elif params.model.backbone.checkpoint not in (None, "embedded", "torchvision", "timm"):
-        yield NamedFile(
-            "model.backbone.checkpoint",
-            resolve_in_repo(Path(params.model.backbone.checkpoint)),
-            ("train",),
-            "Give embedded, torchvision, a file's path or null",
-        )
-    name = params.model.text_encoder
-    encoder = resolve_in_repo(Path(name))
-    if name != "embedded" and (encoder.is_dir() or (is_path(name) and params.train.epochs > 0)):
-        yield NamedFile(
-            "model.text_encoder",
-            encoder,
-            ("train", "evaluate"),  # an earlier release's model file reads its tokenizer there
-            "Give embedded, the folder of a Hugging Face encoder, or a name such as roberta-base",
-            is_model=True,
-        )
-    yield from checks_of(params).files()
-    if source := params.train.start.source:
-        advice = (
-            "Give a released checkpoint, a copy of data/model/model.safetensors, a folder or zip "
-            "of masks, or null"
-        )
-        if source.stem in recipe_files():
-            advice = f"The recipe {source.stem} trains it. {advice}"
-        yield NamedFile(
-            "train.start_from",
-            source,
-            ("evaluate",) if params.train.start.masks else ("train",),
-            advice,
-            is_masks=bool(params.train.start.masks),
-        )
-
-
-def require(named: NamedFile, replaced: Path) -> None:
-    """Refuse a missing file, and one in the folder that the stage train replaces.
-
-    Raises:
-        UserError: names the parameter, the path and what the parameter takes.
-    """
-    if _lies_in(named.path, replaced):
-        raise UserError(
-            f"params.yaml: {named.key} names {named.path}, which DVC deletes before it trains",
-            "Copy it to another folder, such as checkpoints/",
-        )
-    if named.is_masks and named.path.is_dir():
-        return
-    folder = named.is_model
-    if not (named.path.is_dir() if folder else named.path.is_file()):
-        kind = "folder" if folder else "file"
-        advice = way_to_restore(named.path) or named.advice
-        raise UserError(f"params.yaml: {named.key}: there is no {kind} {named.path}", advice)
-    if folder and not (named.path / "config.json").is_file():
-        raise UserError(f"params.yaml: {named.key}: {named.path} has no config.json", named.advice)

@@ -66,7 +66,7 @@ class Origin:
         Raises:
             UserError: git cannot say what the code is.
         """
-        from losh.checks.check import named_files  # both are slow to import
+        from losh.checks.named_files import named_files  # both are slow to import
         from losh.data.download.versions import version_of
 
         trees = _workspace_trees()

@@ -12,7 +12,7 @@ from fixtures.tiny_training import ROOT, changed, prepare_dataset, tiny_params
 
 from losh.bases.released.convert import export_released, import_checkpoint, import_for_scoring
 from losh.bases.released.formats import FORMATS
-from losh.checks.check import import_released
+from losh.checks.named_files import import_released
 from losh.checks.stage_needs import require_scored_model
 from losh.core.configuration import check_params
 from losh.core.dotted import value_at

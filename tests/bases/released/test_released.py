@@ -24,7 +24,7 @@ from losh.bases.released.convert import (
 )
 from losh.bases.released.formats import FORMATS
 from losh.checks.check import check_inputs
-from losh.checks.check import import_released as import_released_start
+from losh.checks.named_files import import_released as import_released_start
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
 from losh.networks.losh.checkpoint import load_model, save_model, text_config

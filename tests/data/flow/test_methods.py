@@ -8,7 +8,7 @@ import pytest
 from fixtures.tiny_training import TINY_FLOW, shipped, tiny_params
 from frame_folder import textured, write_frames
 
-from losh.checks.check import named_files
+from losh.checks.named_files import named_files
 from losh.core.params.no_effect import unread_keys
 from losh.data.flow import compute
 from losh.data.flow.names import new_method
