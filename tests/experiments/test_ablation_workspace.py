@@ -11,6 +11,8 @@ import yaml
 from fixtures.ablation_lab import Lab
 from workflow.project import environment
 
+from losh.commands.upgrade_data import upgrade_data
+
 pytestmark = pytest.mark.integration
 
 
