@@ -19,7 +19,7 @@ from losh.inference.predictor import Predictor, TextCache
 from losh.networks.losh.checkpoint import build_model, load_model
 from losh.networks.losh.losh import LoSh
 from losh.short_text.parse import parse_text
-from losh.train.start_weights import start_from
+from losh.train.start_weights import load_start
 from losh.train.training import train
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -63,7 +63,7 @@ def model_before_training(params: Params) -> LoSh:
     """Build the model that a training of these parameters starts with."""
     torch.manual_seed(params.train.seed)
     model = build_model(params.model, params.pipeline)
-    start_from(model, params)
+    load_start(model, params)
     return model.eval()
 
 

@@ -35,11 +35,11 @@ def test_a_sound_gpu_agrees_with_the_cpu(capsys):
         variables = dict(os.environ)
         print_gpu_check()
         assert variables == os.environ
-    said = rows(capsys)
-    assert "Pretend GPU" in said["device"] and said["result"] == "GPU and CPU agree"
-    for row in (said["train 1 x cuda"], said["predict cuda:0"]):
+    results = rows(capsys)
+    assert "Pretend GPU" in results["device"] and results["result"] == "GPU and CPU agree"
+    for row in (results["train 1 x cuda"], results["predict cuda:0"]):
         assert re.fullmatch(r"bfloat16, .*\d s, .*: ok", row)
-    assert re.fullmatch(r"float16, .*\d s, .*: ok", said["train 1 x cuda fp16"])
+    assert re.fullmatch(r"float16, .*\d s, .*: ok", results["train 1 x cuda fp16"])
     assert gpu.operations > 0
 
 
@@ -54,9 +54,9 @@ def test_a_gpu_that_learns_nothing_is_found_out(capsys, monkeypatch):
     monkeypatch.setattr(torch, "_fused_adamw_", faulty)
     with pretend_gpu("mps"), one_line_error("differs", "LOSH_DEVICE=cpu"):
         print_gpu_check()
-    said = rows(capsys)
-    assert said["train 1 x mps"].endswith("DIFFERS") and said["predict mps"].endswith("ok")
-    assert "result" not in said
+    results = rows(capsys)
+    assert results["train 1 x mps"].endswith("DIFFERS") and results["predict mps"].endswith("ok")
+    assert "result" not in results
 
 
 @pytest.mark.parametrize("asked", ["", "cpu"])

@@ -12,7 +12,7 @@ from safetensors.torch import load_file, save_file
 from losh.core.configuration import check_params
 from losh.networks.losh.checkpoint import load_model, model_from, read_model_file, save_model
 from losh.networks.losh.files import FORMAT
-from losh.train.start_weights import start_from
+from losh.train.start_weights import load_start
 
 RELEASES = sorted((ROOT / "tests/fixtures/releases").glob("format_*"))
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
@@ -29,7 +29,7 @@ def started_from(release, **changes):
     sections = {"model": config["model"], config["model"]["base"]: config["pipeline"]}
     raw = shipped(**sections, train__start_from=str(path), train__epochs=1, **changes)
     model = model_from(config)
-    start_from(model, check_params(raw))
+    load_start(model, check_params(raw))
     return model, config
 
 

@@ -65,8 +65,8 @@ def stopped(stopped_once, tmp_path):
     return shutil.copytree(stopped_once, tmp_path / "copy")
 
 
-def accept(said, monkeypatch):
-    monkeypatch.setenv("LOSH_RESUME", re.findall(r"LOSH_RESUME=([\w-]+)", str(said))[-1])
+def accept(printed, monkeypatch):
+    monkeypatch.setenv("LOSH_RESUME", re.findall(r"LOSH_RESUME=([\w-]+)", str(printed))[-1])
 
 
 def test_more_epochs_give_the_bytes_of_one_run(tiny_data, tmp_path, monkeypatch):
@@ -101,8 +101,8 @@ def test_other_first_steps_start_over(first, then, why, tiny_data, tmp_path, cap
     run(tmp_path, tiny_data, epochs=2, **first)
     with stopped_at(1):
         run(tmp_path, tiny_data, **{"epochs": 4} | first | then)
-    said = capsys.readouterr().out
-    assert why in said and "resuming" not in said
+    printed = capsys.readouterr().out
+    assert why in printed and "resuming" not in printed
 
 
 def test_an_edit_of_logging_or_of_the_tool_keeps_a_training(stopped, tiny_data, edit):
@@ -120,9 +120,9 @@ def test_an_edited_loss_starts_over_unless_the_user_goes_on(
     edit(LOSS)
     with stopped_at(1):
         run(stopped, tiny_data)
-    said = capsys.readouterr().out
-    assert f"starts over, because {LOSS} changed since step 2" in said
-    accept(said, monkeypatch)
+    printed = capsys.readouterr().out
+    assert f"starts over, because {LOSS} changed since step 2" in printed
+    accept(printed, monkeypatch)
     for epochs, expected in ((3, [3]), (3, []), (4, [4])):
         summary, steps = run(stopped, tiny_data, epochs=epochs)
         assert steps == expected and summary["code_changes"] == [{"step": 2, "files": [LOSS]}]
@@ -163,8 +163,8 @@ def test_a_training_with_all_its_steps_is_never_kept_across_an_edit(
     edit(LOSS)
     with stopped_at(1):
         run(stopped, tiny_data)
-    said = capsys.readouterr().out
-    assert f"{LOSS} changed" in said and "LOSH_RESUME" not in said
+    printed = capsys.readouterr().out
+    assert f"{LOSS} changed" in printed and "LOSH_RESUME" not in printed
     before, now = sorted(map(Run.read, stopped.glob("scratch/train/[!.]*")), key=lambda r: r.saved)
     accept(now.resume_setting(before), monkeypatch)  # as an earlier release printed it
     summary, steps = run(stopped, tiny_data)
@@ -182,9 +182,9 @@ def test_a_key_that_is_new_since_the_stop_is_recorded(
     edit(LOSS)
     with stopped_at(1):
         run(stopped, tiny_data)
-    accept(said := capsys.readouterr().out, monkeypatch)
+    accept(printed := capsys.readouterr().out, monkeypatch)
     summary, steps = run(stopped, tiny_data)
-    assert "(new: train.losses.auxiliary)" in said and steps == [3]
+    assert "(new: train.losses.auxiliary)" in printed and steps == [3]
     assert summary["code_changes"] == [{"step": 2, "files": [LOSS], "keys": key}]
 
 

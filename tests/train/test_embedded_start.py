@@ -19,7 +19,7 @@ from losh.experiments.ablation.rows import plan
 from losh.networks.losh.checkpoint import build_model, read_model_file
 from losh.networks.losh.files import sections_of
 from losh.report.scores import partial_start
-from losh.train.start_weights import start_file, start_from, start_remarks
+from losh.train.start_weights import load_start, start_file, start_remarks
 
 START = Start("embedded_three_colours").file
 LONG = "`losh recipe moving_shapes`"
@@ -31,7 +31,7 @@ def default(**changes):
 
 def started(params):
     model = build_model(params.model, params.pipeline)
-    return "\n".join(start_from(model, params)), model.state_dict()
+    return "\n".join(load_start(model, params)[0]), model.state_dict()
 
 
 def seeds(params, split):

@@ -77,10 +77,10 @@ def test_an_error_while_workers_load_ends_the_process(what: str, tiny_data: Path
             lines.append(line)
             if "error:" in line:
                 break
-        said = time.monotonic()
+        printed_at = time.monotonic()
         try:
             assert process.wait(10) == 1, lines
         finally:
             process.kill()
-        assert time.monotonic() - said < 10
+        assert time.monotonic() - printed_at < 10
         assert "error:" in lines[-1] and not any("Traceback" in line for line in lines), lines

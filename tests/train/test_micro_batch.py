@@ -58,9 +58,9 @@ def test_the_fastest_setting_that_fits_is_taken(wanted, needs, tiny_data, tmp_pa
         summary = run(tmp_path, tiny_data)
     assert summary == forced == json.loads((tmp_path / "metrics/train.json").read_text())
     assert summary["loss"] == pytest.approx(needs[1, False][1]["loss"], rel=1e-3)
-    said = capsys.readouterr().out
-    assert f"4 clip(s) per process and step, in micro-batches of {wanted[0]} clip(s)" in said
-    assert "memory ran out" not in said, "the trial must find it, not a step"
+    printed = capsys.readouterr().out
+    assert f"4 clip(s) per process and step, in micro-batches of {wanted[0]} clip(s)" in printed
+    assert "memory ran out" not in printed, "the trial must find it, not a step"
 
 
 @pytest.mark.integration
@@ -84,8 +84,8 @@ def test_it_resumes_smaller_when_memory_runs_out(needs, tiny_data, tmp_path, mon
 
         monkeypatch.setattr(Trainer, "save", another_program_starts)
         summary = run(tmp_path, tiny_data)
-    said = capsys.readouterr().out
-    assert said.count("memory ran out at step 2") == 1 and "resuming at step 1 of 2" in said
+    printed = capsys.readouterr().out
+    assert printed.count("memory ran out at step 2") == 1 and "resuming at step 1 of 2" in printed
     assert setting(summary) == (2, False) and summary["steps"] == 2
     assert summary["loss"] == pytest.approx(needs[2, False][1]["loss"], rel=1e-2)
 
@@ -117,9 +117,9 @@ def test_a_cpu_counts_what_a_clip_keeps(tiny_data, tmp_path, monkeypatch):
 def test_all_processes_follow_the_one_whose_memory_runs_out(tiny_data, tmp_path):
     """The second one fails at step 2, while the first waits for its gradients."""
     variables = {"LOSH_PROCESSES": "2", "LOSH_SAVE_EVERY": "0", "CLIPS_THAT_FIT": "[2, 2, 1]"}
-    said = finished(start_training(tmp_path, tiny_data, BRIEF, **variables))
-    assert "memory ran out at step 2" in said and "resuming at step 1 of 2" in said
-    assert "Traceback" not in said and "error:" not in said
+    printed = finished(start_training(tmp_path, tiny_data, BRIEF, **variables))
+    assert "memory ran out at step 2" in printed and "resuming at step 1 of 2" in printed
+    assert "Traceback" not in printed and "error:" not in printed
     assert setting(json.loads((tmp_path / "metrics/train.json").read_text())) == (1, False)
 
 
@@ -285,5 +285,5 @@ def test_an_earlier_start_limits_the_micro_batch_only_with_a_reason(
     batching = micro_batch.MicroBatching(task, clips, 4, params.train, alone, file, resumes)
     batching.choose(print)
     assert batching.chosen == {"micro_batch": wanted, "checkpointing": wanted == 1}
-    said = capsys.readouterr().out
-    assert (str(file) in said) == (wanted < 4) and "did not fit" not in said
+    printed = capsys.readouterr().out
+    assert (str(file) in printed) == (wanted < 4) and "did not fit" not in printed

@@ -20,9 +20,9 @@ WATCHED_TRAINING = """
 import contextlib, io, pathlib, subprocess
 from losh.train.monitor import Monitor
 
-with contextlib.redirect_stdout(said := io.StringIO()):
+with contextlib.redirect_stdout(printed := io.StringIO()):
     Monitor(9, [{"step": 1, "loss/total": 0.123456}], pathlib.Path("metrics/live"))
-subprocess.run(said.getvalue().partition("curves: ")[2], shell=True, check=True, cwd="/")
+subprocess.run(printed.getvalue().partition("curves: ")[2], shell=True, check=True, cwd="/")
 """
 
 

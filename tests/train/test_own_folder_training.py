@@ -86,10 +86,10 @@ def test_a_training_counts_its_short_texts(rows, share, tmp_path, capsys):
     constant_flow(data := tmp_path / "data", "d")
     describe_train_data(["d"], data / "train_data.json", data)
     summary = train(params, *(tmp_path / x for x in ("model", "metrics", "data", "scratch")))
-    said = capsys.readouterr().out
+    printed = capsys.readouterr().out
     assert summary["shortened_samples"] == pytest.approx(share, abs=1e-4)
-    assert ("short texts change only 0.0%" in said) == (not share)
-    assert "train: 4 samples" in said and "left out" not in said
+    assert ("short texts change only 0.0%" in printed) == (not share)
+    assert "train: 4 samples" in printed and "left out" not in printed
 
 
 @pytest.mark.parametrize(("windows", "steps"), [(2, 230), (10, 230), (919, 230), (8000, 2000)])

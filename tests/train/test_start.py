@@ -26,7 +26,7 @@ from losh.errors import UserError
 from losh.networks.losh.checkpoint import build_model
 from losh.networks.losh.text_encoder import EMBEDDED
 from losh.train.run_folder import KEPT, run_inputs
-from losh.train.start_weights import start_from
+from losh.train.start_weights import load_start
 from losh.train.training import train
 
 HEAD = "base.class_heads"
@@ -45,7 +45,7 @@ def starting(path: Path, **changes: object) -> Params:
 def started(params: Params) -> tuple[dict[str, torch.Tensor], list[str]]:
     torch.manual_seed(0)
     model = build_model(params.model, params.pipeline)
-    notes = start_from(model, params)
+    notes = load_start(model, params)[0]
     return model.state_dict(), notes
 
 
@@ -57,10 +57,10 @@ def test_what_starts_afresh_by_request_is_said(tmp_path: Path):
     state, notes = started(params)
     heads = [name for name in state if name.startswith(HEAD)]
     assert heads and all(torch.equal(state[name], untouched[name]) for name in heads)
-    said = f"{HEAD} ({len(heads)} weights)"
+    counted = f"{HEAD} ({len(heads)} weights)"
     assert notes[1:] == [
-        f"train: left out of it: {said}",
-        f"train: newly initialised: {said}",
+        f"train: left out of it: {counted}",
+        f"train: newly initialised: {counted}",
     ]
 
 

@@ -22,7 +22,7 @@ from losh.errors import UserError
 from losh.networks.backbones.weights import build_backbone
 from losh.networks.losh.checkpoint import build_model, load_model, read_model_file, save_model
 from losh.networks.losh.text_encoder import EMBEDDED, TextEncoder
-from losh.train.start_weights import start_from
+from losh.train.start_weights import load_start
 
 SENTENCE = ["the red square"]
 WORDS = "embeddings.word_embeddings.weight"
@@ -54,7 +54,7 @@ def pretrain(path, earlier=False, text_change=0.001, **changes):
 def started(path, **changes):
     params = tiny_params(train__start_from=str(path), **changes)
     model = build_model(params.model, params.pipeline)
-    return model, "\n".join(start_from(model, params))
+    return model, "\n".join(load_start(model, params)[0])
 
 
 def reverse_ids(folder):
@@ -164,7 +164,7 @@ def test_other_heads_are_refused_although_the_shapes_fit(path):
 def test_the_embedded_start_serves_a_resized_part_that_is_named():
     changes = {"sgmg__num_queries": 8, "train__start_without": ["base.queries"]}
     params = check_params(changed(parse_yaml(default_params()), **changes))
-    notes = start_from(build_model(params.model, params.pipeline), params)
+    notes = load_start(build_model(params.model, params.pipeline), params)[0]
     count = len(load_file(EMBEDDED_START))
     assert f"{count - 1} of its {count}" in notes[0] and "sgmg.num_queries 5" in notes[1]
 

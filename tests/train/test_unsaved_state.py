@@ -253,7 +253,9 @@ def test_a_lost_object_is_named_once_stops_a_resuming_and_starts_over_for_more_e
     monkeypatch.setattr(Trainer, "_step", remembering)
     with stopped_at(2):
         run(tmp_path, tiny_data)
-    assert (said := capsys.readouterr().out).count("criterion.last") == 1 and "saved_too" in said
+    assert (printed := capsys.readouterr().out).count(
+        "criterion.last"
+    ) == 1 and "saved_too" in printed
     with one_line_error("lacks criterion.last.step", "recomputed_attributes"):
         run(tmp_path, tiny_data)
     assert run(tmp_path, tiny_data, epochs=4)[1] == [1, 2, 3, 4]

@@ -154,11 +154,11 @@ def test_starting_over_after_a_stop_names_what_differs(data, tmp_path, monkeypat
     data = shutil.copytree(data, tmp_path / "data")
     assert "starts over" not in stopped()
     (first,) = tmp_path.glob("scratch/train/*/state.pt")
-    said = stopped(train__batch_size=2, mttr__losses__dice=3.0)
-    assert "train.batch_size was 1 and is 2" in said and "mttr.losses.dice was" in said
-    assert f"kept in {first.parent}" in said
-    said = stopped()
-    assert "resuming at step 1" in said and "starts over" not in said
+    printed = stopped(train__batch_size=2, mttr__losses__dice=3.0)
+    assert "train.batch_size was 1 and is 2" in printed and "mttr.losses.dice was" in printed
+    assert f"kept in {first.parent}" in printed
+    printed = stopped()
+    assert "resuming at step 1" in printed and "starts over" not in printed
     (data / "train_data.json").write_text(json.dumps({"datasets": {}}))
     assert "differs: the data changed. It is kept" in stopped()
 

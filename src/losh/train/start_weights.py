@@ -87,11 +87,6 @@ def _starting_without(params: Params, without: list[str]) -> Params:
     return params.model_copy(update={"train": train})
 
 
-def start_from(model: LoSh, params: Params) -> list[str]:
-    """Do `load_start`, and return only its lines."""
-    return load_start(model, params)[0]
-
-
 def load_start(
     model: LoSh, params: Params, keeps_fitting: bool = False
 ) -> tuple[list[str], set[str]]:
@@ -184,7 +179,7 @@ def _fitting_weights(
     current = model.state_dict(keep_vars=True)
     changes = _changes(config, params)
     changes = {key: changes[key] for key in changes if key not in (_CHECKPOINT, _ENCODER)}
-    sizes = "; ".join(_said(key, *values) for key, values in changes.items())
+    sizes = "; ".join(_difference(key, *values) for key, values in changes.items())
     if is_resized:
         without = without + [
             x for parts in _misfits(state, current, without).values() for x in parts
@@ -271,7 +266,7 @@ def _ways(params: Params, keeping: Settings, leaving: Settings) -> list[Settings
     return [leaving, keeping] if params.train.start.is_embedded else [keeping, leaving]
 
 
-def _said(key: str, there: Any, here: Any) -> str:
+def _difference(key: str, there: Any, here: Any) -> str:
     return f"{key} {there}, and params.yaml has {here}"
 
 
@@ -295,7 +290,9 @@ def _require_fitting_parameters(
                 del own[_CHECKPOINT]
                 fixes[:1] = _ways(params, own, _leaving_out(params, _BACKBONE))
             raise UserError(
-                f"train.start_from: {path} was trained with {_said(key, *values)}", advice, *fixes
+                f"train.start_from: {path} was trained with {_difference(key, *values)}",
+                advice,
+                *fixes,
             )
     for key, identity in changed_encoders(config, params.model).items():
         part = _TEXT if key == _ENCODER else _BACKBONE
