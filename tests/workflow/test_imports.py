@@ -192,7 +192,7 @@ ALLOWED = {
         "data/sampling.py",  # chooses the held-out videos
         "data/train_data.py",  # the digests that name a training
         *(f"inference/{n}.py" for n in ("cached_features", "finite", "predictor", "text_cache")),
-        *("networks/backbones/", "networks/losh/", "nn.py"),
+        *("networks/backbones/", "networks/losh/", "networks/products.py", "nn.py"),
         *("networks/pretrained/frozen/", "networks/pretrained/weights.py"),
         *(f"short_text/{name}.py" for name in ("colours", "matching", "sides", "words")),
     ),
