@@ -180,7 +180,7 @@ def test_an_edit_of_the_base_scores_the_start_again(copied_data, untrained, tmp_
 WORKFLOW = (
     *(f"core/media/{name}.py" for name in ("images", "masks", "resizing", "stores", "windows")),
     *("core/params/", "core/runtime/", "core/configuration.py", "migrations/", "__init__.py"),
-    *("core/stage/entry.py", "core/stage/startup.py"),
+    *("core/stage/entry.py", "core/stage/startup.py", "core/dataset_traits.py"),
 )
 ALLOWED = {
     "compute_flow": ("data/flow/",),
@@ -192,7 +192,7 @@ ALLOWED = {
         "data/sampling.py",  # chooses the held-out videos
         "data/train_data.py",  # the digests that name a training
         *(f"inference/{n}.py" for n in ("cached_features", "finite", "predictor", "text_cache")),
-        *("networks/backbones/", "networks/losh/", "nn.py"),
+        *("networks/backbones/", "networks/losh/", "networks/products.py", "nn.py"),
         *("networks/pretrained/frozen/", "networks/pretrained/weights.py"),
         *(f"short_text/{name}.py" for name in ("colours", "matching", "sides", "words")),
     ),

@@ -280,7 +280,7 @@ def _masks_of(setup: DatasetSetup, shown: ShownMask) -> tuple[dict[str, np.ndarr
         return streams | {"joint": scored}, "joint"
     model = setup.model if isinstance(setup, ModelSetup) else None
     both = model.with_both_streams() if model else None
-    if both is None or shown.sample is None or setup.store.index["kind"] == "folder":
+    if both is None or shown.sample is None or setup.store.traits.is_edited:
         return {"joint": scored}, "joint"
     [(_, predicted)] = both.annotated_frames(SampleSet([shown.sample], setup.store, setup.root))
     short, joint = predicted.streams[1], predicted.masks[predicted.best]

@@ -5,7 +5,6 @@ For clips, the forward pass with its losses is `TrainingStep.forward` in step.py
 """
 
 import contextlib
-import inspect
 import math
 import sys
 import time
@@ -116,6 +115,7 @@ class Trainer:
         state_path: the checkpoint file, from which the training resumes if the file exists.
         task: how the dataset's items become losses.
         live: the folder of the curves by step, see `Monitor`.
+        loss_scale: the first factor of the loss under fp16; None is `INITIAL_SCALE`.
 
     Attributes:
         saved_too: more objects with a `state_dict`, by name, which the checkpoint holds.
@@ -131,6 +131,7 @@ class Trainer:
         processes: Processes,
         state_path: Path,
         live: Path,
+        loss_scale: float | None = None,
     ) -> None:
         self.params, self.processes, self.state_path = params, processes, state_path
         self.dataset, self.batches = dataset, batches
@@ -143,7 +144,8 @@ class Trainer:
         self.task = task
         self.dtype = pick_precision(params.precision, self.device)
         self.scaled = self.dtype == torch.float16
-        self.scaler = torch.amp.GradScaler(self.device.type, INITIAL_SCALE if self.scaled else 1.0)
+        scale = (loss_scale or INITIAL_SCALE) if self.scaled else 1.0
+        self.scaler = torch.amp.GradScaler(self.device.type, scale)
         self.wrapped: nn.Module = task.step
         state = load_state(state_path) if processes.main_sees(state_path) else None
         self.micro_batching = None
@@ -363,7 +365,7 @@ class Trainer:
             return self._attributes
         self._attributes = attributes = ChangedAttributes(
             {"__model__": self.model, "__step__": self.task.step, "Trainer": self},
-            lambda: (*saved_weights(self.model), *self.saved_too.values(), *self._own_objects()),
+            self._saved_otherwise,
             {("Trainer", name) for name in _UNWATCHED},
         )
         lost = {name for name in self.progress.unsaved if not attributes.is_recomputed(name)}
@@ -379,11 +381,11 @@ class Trainer:
             )
         return attributes
 
-    def _own_objects(self) -> list[object]:
-        """Return the methods, and the `_UNWATCHED` objects, to which a layer may refer too."""
-        values = [vars(self)[name] for name in _UNWATCHED if name != "wrapped"]
-        values += dict(inspect.getmembers(type(self), inspect.isfunction)).values()
-        return [value for value in values if hasattr(value, "__dict__")]
+    def _saved_otherwise(self) -> list[object]:
+        """Return the weights and the `_UNWATCHED` objects, to which a layer may refer too."""
+        own = (vars(self)[name] for name in _UNWATCHED if name != "wrapped")
+        objects = [value for value in own if hasattr(value, "__dict__")]
+        return [*saved_weights(self.model), *self.saved_too.values(), *objects]
 
     @contextlib.contextmanager
     def validating(self) -> Iterator[None]:
