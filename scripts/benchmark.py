@@ -190,9 +190,10 @@ def answer(case: Case) -> None:
 
     import torch
 
-    from losh.core.runtime.machine import pick_device
+    from losh.core.runtime.machine import keep_freed_memory, pick_device
 
     answers, sys.stdout = sys.stdout, sys.stderr  # anything else that is printed is not an answer
+    keep_freed_memory()  # as the stages do
     torch.set_num_threads(case.threads)
     device = pick_device()
     functions = build(case, device)
