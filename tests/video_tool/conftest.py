@@ -16,7 +16,7 @@ def params(tmp_path_factory: pytest.TempPathFactory) -> ZeroShotParams:
 
 @pytest.fixture(scope="session", autouse=True)
 def one_digest_of_the_package():
-    digest = remembered(receipts.content_digest, lambda path, *_: path if path == PACKAGE else None)
+    digest = remembered(receipts.code_digest, lambda path, *_: path if path == PACKAGE else None)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(receipts, "content_digest", digest)
+        patch.setattr(receipts, "code_digest", digest)
         yield

@@ -54,7 +54,7 @@ def short_text(
     overwrite: Overwrite = False,
 ) -> None:
     """Add short expressions to a CSV with a `query` column."""
-    from losh.core.runtime.seals import require_replaceable, seal_beside
+    from losh.core.runtime.manifests import require_replaceable, write_manifest
     from losh.short_text.parse import short_text_csv
 
     is_in_place = out.resolve() == csv.resolve()
@@ -62,7 +62,7 @@ def short_text(
         require_replaceable(out)
     short_text_csv(csv, out, mode, overrides)
     if not is_in_place:  # the user's own table must not count as ours
-        seal_beside(out)
+        write_manifest(out)
     print(f"wrote {out}")
 
 

@@ -14,6 +14,7 @@ from losh.core.configuration import add_defaults
 from losh.core.dotted import flat, with_values
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.no_effect import unread_keys
+from losh.core.reuse.ast_digest import code_digest
 from losh.core.runtime.files import content_digest, fingerprint
 from losh.core.runtime.git import git
 from losh.core.runtime.layout import PACKAGE, SOURCE
@@ -48,16 +49,16 @@ class Origin:
         Up to 0.17.0, rows ran in the workspace, and DVC committed the code of their end. If the
         start had other code, nothing tells which a stage ran, so the run gets digests of its own.
         """
-        said, message = cls(), git(Path(), "log", "-1", "--format=%s", rev, "--") or ""
+        recorded, message = cls(), git(Path(), "log", "-1", "--format=%s", rev, "--") or ""
         if message.startswith(_MARK):
             with suppress(TypeError, ValueError):  # the user's own words
-                said = cls(**json.loads(message.removeprefix(_MARK)))
+                recorded = cls(**json.loads(message.removeprefix(_MARK)))
         code = _code_at(rev)
-        files = code | {name: one for name, one in said.files.items() if name not in _FOLDERS}
-        changed = [name for name in _FOLDERS if said.files.get(name) != code.get(name)]
-        if said.trees and changed and not said.has_code_of(rev):
+        files = code | {name: one for name, one in recorded.files.items() if name not in _FOLDERS}
+        changed = [name for name in _FOLDERS if recorded.files.get(name) != code.get(name)]
+        if recorded.trees and changed and not recorded.has_code_of(rev):
             files |= dict.fromkeys(changed, _EDITED + rev[:_DIGITS])
-        return replace(said, files=files)
+        return replace(recorded, files=files)
 
     @classmethod
     def of_workspace(cls, params: Params) -> "Origin":
@@ -72,8 +73,7 @@ class Origin:
         trees = _workspace_trees()
         files = _code_at(trees[0]) if trees else {}
         if _INSTALLED in files:
-            modules = sorted(PACKAGE.rglob("*.py"))
-            files[_INSTALLED] = fingerprint([one.read_bytes() for one in modules])[:_DIGITS]
+            files[_INSTALLED] = code_digest(PACKAGE)[:_DIGITS]
         named = (file for file in named_files(params) if file.path.exists())
         files |= {file.key: content_digest(file.path)[:_DIGITS] for file in named}
         datasets = {

@@ -10,7 +10,7 @@ from losh.core.dotted import flat
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import read_json
 from losh.core.runtime.git import git
-from losh.core.runtime.seals import require_replaceable, seal_beside
+from losh.core.runtime.manifests import require_replaceable, write_manifest
 from losh.errors import UserError, reason
 from losh.evaluate.bootstrap import paired_intervals
 from losh.evaluate.mask_files import MASKS_ZIP, MaskFiles
@@ -50,7 +50,7 @@ def write_comparison(
     cases = _side_by_side(chosen, list(paired), show)
     try:
         write_report(params, out, chosen=chosen, paired=paired, side_by_side=cases)
-        seal_beside(out)
+        write_manifest(out)
     except OSError as error:
         raise UserError(
             f"{out} cannot be written ({reason(error)})", "Name another file for -o"

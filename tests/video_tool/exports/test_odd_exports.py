@@ -10,7 +10,7 @@ from PIL import Image
 from video_tool.exports.test_cvat_exports import SIZE, TASK, run, track
 
 from losh.cli import main
-from losh.video_tool.predict.ownership import marked_png
+from losh.video_tool.predict.marks import marked_png
 
 BACKWARDS = "<stop_frame>3</stop_frame><frame_filter>step=-1</frame_filter>"
 

@@ -166,5 +166,5 @@ def test_hundreds_of_candidates_are_counted_and_not_listed():
     assert line == '"all": 200 of 300 candidates, scores 0.50 to 1.00'
 
 
-def test_new_options_leave_earlier_receipts_valid():
+def test_new_options_leave_stored_manifests_valid():
     assert repr(OutputPaths()).endswith("shared=())")

@@ -1,7 +1,6 @@
 """No command replaces an output that somebody has edited, or a dataset's other sentences."""
 
 import json
-import re
 import shutil
 from pathlib import Path
 
@@ -89,12 +88,14 @@ def test_an_edit_stays_until_it_is_overwritten(command, output, name, edit):
     assert path.read_bytes() != edited
 
 
-def test_seals_add_no_file_and_follow_a_move(command):
+def test_masks_stand_alone_and_outputs_move_with_their_folder(command):
     command("clips/walk.mp4 ring --masks out/m --coco out/c.json -o out/o.mp4")
-    assert not [*Path("out").rglob(".*")]
+    assert not [*Path("out/m").rglob(".*")]
     Image.open("out/m/00000.png").verify()  # which reads the chunks' checksums
     Path("out").rename("moved")
     command("clips/walk.mp4 box --masks moved/m --coco moved/c.json -o moved/o.mp4")
+    shutil.copy("moved/o.mp4", "chosen.mp4")  # nothing tells whether the copy was edited
+    assert "--overwrite" in command("clips/walk.mp4 ring -o chosen.mp4", 1).err
 
 
 def test_an_edited_table_of_all_videos_stays(command):
@@ -105,21 +106,26 @@ def test_an_edited_table_of_all_videos_stays(command):
     assert "0.25" in table.read_text()
 
 
-def test_labels_of_an_earlier_release_are_judged_by_their_receipt(command):
-    batch, labels, receipt = "clips ring --coco {video}.json", Path("walk.json"), ".walk.json.done"
+def test_labels_of_0_17_are_judged_by_their_receipt(command):
+    batch, labels = "clips ring --coco {video}.json", Path("walk.json")
     command(batch)
-    unsealed = re.sub(r'\n "seal": .*', "", labels.read_text())
-    labels.write_text(unsealed)
-    stored = json.loads(Path(receipt).read_text())
-    stored |= {"model": "of another release", "output": content_digest(labels)}
-    Path(receipt).write_text(json.dumps(stored))
+    Path(".walk.json.sha256").unlink()
+    assert "may hold your work" in command(batch, 1).err
+    written = labels.read_text()
+    Path(".walk.json.done").write_text(json.dumps({"output": content_digest(labels)}))
     retype(labels)
     assert "was edited" in command(batch, 1).err and "0.25" in labels.read_text()
-    labels.write_text(unsealed)
-    assert "1 masked" in command(batch).out and '"seal"' in labels.read_text()
-    labels.write_text(unsealed)
-    Path(receipt).unlink()
-    assert "no digest" in command(batch, 1).err
+    labels.write_text(written)
+    assert "1 masked" in command(batch).out
+
+
+@pytest.mark.parametrize("damage", ["", "[1]", '{"digests": 3}', '{"other": {}}'])
+def test_a_damaged_manifest_protects_its_output(command, damage):
+    command(run := "clips/walk.mp4 ring --rle r.json")
+    Path(".r.json.sha256").write_text(damage)
+    assert "--overwrite" in command(run, 1).err
+    command(f"{run} --overwrite")
+    command(run)
 
 
 def test_edited_tracks_and_additions_in_shared_labels_stay(command):

@@ -80,6 +80,7 @@ def other_files() -> None:
         ("in.mp4", {"masks": "/proc/x/m"}, None),
         ("in.mp4", {"rle": "frames/00000.png/o.json"}, None),
         ("in.mp4", {"overlay": "x" * 252 + ".mp4"}, None),
+        ("in.mp4", {"overlay": "x" * 250 + ".mp4"}, None),  # its manifest's name is too long
         ("in.mp4", {}, None),
     ],
 )

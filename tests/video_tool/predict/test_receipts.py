@@ -10,6 +10,7 @@ from fixtures.two_halves import TwoHalves
 from video_tool.predict.made_clips import picture, write_clip
 
 from losh.cli import main
+from losh.core.runtime.manifests import write_manifest
 from losh.video_tool.predict.outputs import OutputPaths
 from losh.video_tool.predict.predict import Request, Session
 from losh.video_tool.predict.receipts import Receipts
@@ -34,10 +35,7 @@ def is_redone(command):
 def test_another_sentences_output_is_noticed(command, is_redone, output):
     both = f"--scores s/{{video}}.json {output}"
     assert is_redone(both) and not is_redone(both)
-    path = Path(output.split()[1].format(video="a"))
-    receipt = path.with_name(f".{path.name}.done").read_bytes()
     command(f"clips/a.mp4 pieces {output}")
-    path.with_name(f".{path.name}.done").write_bytes(receipt)  # as if the output were copied there
     assert is_redone(both) and not is_redone(both)
 
 
@@ -92,6 +90,7 @@ def test_every_field_of_a_request_and_the_code_count(monkeypatch):
 
     session = Session(None, None, print)
     Path("r").write_text("masks")
+    write_manifest(Path("r"))
     Receipts(session).write(Request(**given))
     assert is_done() and not is_done(path=Path(shutil.copy("clips/a.mp4", "b.mp4")))
     for name in {field.name for field in fields(Request)} - {"path", "files"}:

@@ -27,7 +27,7 @@ from losh.core.runtime.files import (
     reason_of,
     sha256_of,
 )
-from losh.core.runtime.seals import OVERWRITE
+from losh.core.runtime.manifests import OVERWRITE
 from losh.core.runtime.state_dicts import CONVERSION, largest_parts, read_checkpoint, state_dict_in
 from losh.errors import UserError, some_of
 from losh.networks.backbones.video_swin import WindowAttention, relative_position_index

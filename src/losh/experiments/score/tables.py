@@ -12,8 +12,8 @@ from tabulate import tabulate
 
 from losh.core.params import EvaluateParams
 from losh.core.runtime.files import atomic_write
+from losh.core.runtime.manifests import require_replaceable, write_manifest
 from losh.core.runtime.plugin import has_tool
-from losh.core.runtime.seals import require_replaceable, seal_beside
 from losh.core.runtime.spreadsheets import write_table
 from losh.errors import UserError
 from losh.evaluate.bootstrap import FEWEST_CLIPS
@@ -137,7 +137,7 @@ def write_output(path: Path, comparisons: Sequence[Comparison]) -> None:
         form = _markdown if path.suffix.lower() == ".md" else _latex
         with atomic_write(path) as part:
             part.write_text("\n\n".join(map(form, comparisons)) + "\n", encoding="utf-8")
-    seal_beside(path)
+    write_manifest(path)
 
 
 def _records(one: Comparison) -> Iterator[dict[str, Any]]:

@@ -8,6 +8,7 @@ import numpy as np
 from losh.core.media.drawing import flow_to_rgb
 from losh.core.media.resizing import network_size, resize_frame
 from losh.core.params import FlowParams
+from losh.core.runtime.manifests import write_manifest
 from losh.core.runtime.progress import Progress
 from losh.data.flow.names import new_method
 from losh.errors import UserError
@@ -42,6 +43,7 @@ def show_flow(path: Path, out: Path, params: FlowParams, overwrite: bool = False
             flow = estimator.estimate(first[None], second[None])[0]
             lengths.append(np.hypot(*flow).mean())
             writer.write(np.concatenate([first, flow_to_rgb(flow)], axis=1), before)
+    write_manifest(out)
     height, width = size
     print(f"{len(lengths)} pairs at {width} x {height}, mean length {np.mean(lengths):.2f} px")
     notes = [*clip.notes, *writer.notes]

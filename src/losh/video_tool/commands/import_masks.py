@@ -169,11 +169,11 @@ def _write(
     folder: Path, videos: dict[str, Video], objects: dict[str, list[Object]], is_of_classes: bool
 ) -> None:
     rows = []
-    said = {
+    texts = {
         name: _sentences(objects[name], is_of_classes or video.is_still)
         for name, video in videos.items()
     }
-    commonest = Counter(text for some in said.values() for text, _ in some).most_common(_ABSENT)
+    commonest = Counter(text for some in texts.values() for text, _ in some).most_common(_ABSENT)
     (folder / VIDEOS).mkdir(parents=True)
     for name, video in videos.items():
         masks: dict[str, dict[str, Rle]] = {
@@ -183,9 +183,9 @@ def _write(
         for one in objects[name]:
             for key, code in one.masks.items():
                 masks.setdefault(key, {})[one.name] = code
-        if not said[name] and masks and (is_of_classes or video.is_still):
-            said[name] = [(text, NOTHING) for text, _ in commonest]
-        rows += [(name, text, cell, video.split, made_by) for text, cell in said[name]]
+        if not texts[name] and masks and (is_of_classes or video.is_still):
+            texts[name] = [(text, NOTHING) for text, _ in commonest]
+        rows += [(name, text, cell, video.split, made_by) for text, cell in texts[name]]
         write_json(folder / MASKS / f"{name}.json", masks)
         target = folder / VIDEOS / f"{name}{video.suffix}"
         if video.file:

@@ -15,7 +15,7 @@ from losh.video_tool.predict.batch import NAME, for_video, is_still, predict_fol
 from losh.video_tool.predict.dataset import name_of
 from losh.video_tool.predict.outputs import SENTENCE
 from losh.video_tool.predict.predict import Request, Session, Summary, as_entry
-from losh.video_tool.predict.receipts import amend_receipts
+from losh.video_tool.predict.receipts import keeping_corrections
 from losh.video_tool.predict.settings import Settings, check_sentences
 
 
@@ -59,8 +59,8 @@ def run_predict(
         request = as_entry(request)
         if any(NAME in str(path) for path in files.requested().values()):
             request = replace(request, files=for_video(request.files, name_of(request.path)))
-        _report(session.predict(request))
-        amend_receipts(request)
+        with keeping_corrections(request):
+            _report(session.predict(request))
         written = (str(path) for _, path, _ in request.files.each(request.sentences))
         print(f"wrote {', '.join(written)}")
         return True

@@ -148,7 +148,7 @@ def mask_clip(
             if choice
             else model.mask(clip, expressions, True)
         )
-        job = Job(clip, subjects.named(expressions))
+        job = Job(clip, subjects.named(expressions), is_download=True)
         summary = write_stream(job, subjects.apply(stream), files, watch)
     shutil.make_archive(str(folder / "masks"), "zip", masks)
     shutil.rmtree(masks)
@@ -182,16 +182,16 @@ def export(
 ) -> tuple[Path, list[str]]:
     """Write the masks of `mask_clip` in one of FORMATS, without the model; also return notes."""
     rows, scores = stored(folder)["frames"], stored(folder, "scores")
-    said = Expression(*scores["expressions"][0].values())
+    texts = Expression(*scores["expressions"][0].values())
     stream = (
         MaskedFrame.of_codes(frame, row, scored["scores"])
         for frame, row, scored in zip(clip.frames(), rows, scores["frames"], strict=True)
     )
-    subjects = Subjects([said.long], invert, [said.long], [0])
+    subjects = Subjects([texts.long], invert, [texts.long], [0])
     field, name = FORMATS[label]
     path = Path(tempfile.mkdtemp(dir=folder)) / name
     # The stored masks are the sentence's own, but an inverse of an inverse has its object's name.
-    job = Job(clip, Subjects.of([said.long], invert, False).named([said]), made_by)
+    job = Job(clip, Subjects.of([texts.long], invert, False).named([texts]), made_by)
     write_stream(job, subjects.apply(stream), replace(OutputPaths(), **{field: path}))  # type: ignore[arg-type]
     if path.is_dir():
         archive = shutil.make_archive(str(path), "zip", path)

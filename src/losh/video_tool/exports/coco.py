@@ -77,12 +77,9 @@ def _read_images(export: Export, data: dict[str, Any], labels: dict[str, str], s
                 tracks = (track_of(values) for values in fields if isinstance(values, dict))
                 code = _code(export, row["segmentation"], image)
                 shape = Shape(next(filter(None, tracks), ""), _label(row, labels), code)
-                said = (
-                    tuple(str(one) for one in row.get("expressions") or () if one)
-                    if made_by
-                    else ()
-                )
-                export.add(frame, "segmentation", shape._replace(sentences=said))
+                texts = (row.get("expressions") or ()) if made_by else ()
+                sentences = tuple(str(one) for one in texts if one)
+                export.add(frame, "segmentation", shape._replace(sentences=sentences))
     export.left_out["annotation of an unlisted image"] += sum(map(len, rows.values()))
 
 

@@ -13,10 +13,11 @@ from losh.core.media.masks import decode
 from losh.core.media.patches import encode_labels
 from losh.core.media.pictures import PICTURES, frame_count, picture_size, read_labels
 from losh.core.media.tiffs import TIFFS
+from losh.core.runtime.manifests import EDITED, why_kept
 from losh.data.download.folder_media import has_soft_edges
 from losh.errors import UserError
 from losh.video_tool.exports.export import Export, Frame, Shape
-from losh.video_tool.predict.ownership import MARK, is_own
+from losh.video_tool.predict.marks import MARK, is_marked
 
 _LABELS = r"(cp_)?masks?|labels?|lbls?|seg|segmentations?|instances?|gt|ground_?truth|annotations?"
 _PICTURES = r"images?|imgs?|raw|frames?|pictures?|videos"
@@ -102,7 +103,7 @@ def _frames(export: Export, picture: Path, labels: Path) -> Iterator[Frame]:
     if frame_count(labels) != count:
         what = f"{labels} has {frame_count(labels)} frame(s), but {picture.name} has {count}"
         raise UserError(what, "Give a label image for each frame")
-    made_by = MARK if is_own(labels) else ""
+    made_by = MARK if is_marked(labels) and why_kept(labels) != EDITED else ""
     for t, values in enumerate(_numbers(export, labels, count)):
         if values.shape != size:
             sizes = [f"{width} x {height}" for height, width in (values.shape, size)]

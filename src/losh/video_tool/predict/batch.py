@@ -14,10 +14,10 @@ from losh.data.download.folder_media import visible
 from losh.errors import UserError
 from losh.video_tool.exports.files import MOVIES
 from losh.video_tool.predict.dataset import name_of
+from losh.video_tool.predict.marks import is_marked
 from losh.video_tool.predict.merged_labels import ENTRIES, read_merged
 from losh.video_tool.predict.objects import join_tracks
 from losh.video_tool.predict.outputs import KINDS, OutputPaths
-from losh.video_tool.predict.ownership import is_marked
 from losh.video_tool.predict.predict import Request, Session, Summary
 from losh.video_tool.predict.ranges import Range
 from losh.video_tool.predict.receipts import Receipts
@@ -58,7 +58,7 @@ def videos_in(folder: Path, stills: bool = False) -> list[Path]:
 
 
 def _is_folder_of_frames(path: Path) -> bool:
-    return any(map(_is_image, visible(path))) and not is_marked(path)
+    return any(_is_image(file) and not is_marked(file) for file in visible(path))
 
 
 def _is_video(path: Path) -> bool:
@@ -225,9 +225,9 @@ def _requests_of(path: Path, request: Request) -> Iterator[tuple[str, Request | 
             both = " and ".join(sorted(splits))
             yield video.name, UserError(f"it is in {both}", f"Give it one split in {path}")
         else:
-            said = {row["expression"]: row for row in own}
-            shorts, classes = ([row.get(key, "") for row in said.values()] for key in PER_SENTENCE)
-            one = replace(request, path=video, sentences=[*said], split="".join(splits))
+            texts = {row["expression"]: row for row in own}
+            shorts, classes = ([row.get(key, "") for row in texts.values()] for key in PER_SENTENCE)
+            one = replace(request, path=video, sentences=[*texts], split="".join(splits))
             yield video.name, replace(one, shorts=shorts, classes=classes)
 
 

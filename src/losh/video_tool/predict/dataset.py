@@ -18,7 +18,7 @@ from losh.core.media.images import VOID
 from losh.core.media.masks import Rle, checked_code
 from losh.core.media.pictures import PICTURES
 from losh.core.runtime.files import atomic_write, content_digest, copy_file
-from losh.core.runtime.seals import seal_of
+from losh.core.runtime.manifests import Manifest, digests_of, manifest_of, read_manifest, why_kept
 from losh.core.runtime.spreadsheets import write_table
 from losh.core.tables import SAVE_AGAIN, Table, read_typed_table, tidy
 from losh.data.datasets.folder import ALL, MASKS, VIDEOS, object_name, read_runs
@@ -29,7 +29,6 @@ from losh.video_tool.predict.clips import Clip, spans
 from losh.video_tool.predict.job import Job, Write
 from losh.video_tool.predict.masked import MaskedFrame
 from losh.video_tool.predict.outputs import FORCE, OutputPaths
-from losh.video_tool.predict.ownership import is_own
 
 COLUMNS = ("video", "expression", "object", "split", MADE_BY)
 Row = dict[str, str]
@@ -68,8 +67,8 @@ def check_entry(
     for drawn in (folder / MASKS / name, *label_files(folder, name)):
         if drawn.is_file() or visible(drawn):
             raise UserError(f"{drawn} holds masks of this video", "Move them away")
-    said, asked = _meant(earlier), {*map(tidy, sentences)}
-    if masks.exists() and (asked & said.keys() or not said):  # else the masks are only added to
+    known, asked = _meant(earlier), {*map(tidy, sentences)}
+    if masks.exists() and (asked & known.keys() or not known):  # else the masks are only added to
         files.check_replaceable("--dataset", masks)
         if (edited := asked & _edited_rows(masks, earlier)) and not files.overwrite:
             raise UserError(f'the object of "{min(edited)}" in {folder / TABLE} was edited', FORCE)
@@ -86,12 +85,16 @@ def check_entry(
             f"{video} has frames that are neither JPEG nor PNG, nor all TIFF", "Convert them"
         )
     searched = {clip.frame_name(t) or str(t) for t in range(clip.first, clip.first + clip.count)}
-    is_kept = masks.exists() and (is_part or said.keys() - asked)
+    is_kept = masks.exists() and (is_part or known.keys() - asked)
     stored = _read_frames(masks, video).keys() if is_kept else set[str]()
     # A frame of the masks that lacks a sentence's object says that the object is not there.
     for texts, frames, advice in (
-        (said.keys() - asked, searched - stored, f"Give it too, or delete its row in {TABLE}"),
-        (asked - said.keys(), stored - searched, "Mask these frames too: widen --start and --end"),
+        (known.keys() - asked, searched - stored, f"Give it too, or delete its row in {TABLE}"),
+        (
+            asked - known.keys(),
+            stored - searched,
+            "Mask these frames too: widen --start and --end",
+        ),
     ):
         if texts and frames:
             is_numbered = all(map(str.isdecimal, frames))
@@ -106,11 +109,8 @@ def _meant(rows: list[Row]) -> dict[str, str]:
 
 
 def _edited_rows(masks: Path, rows: list[Row]) -> set[str]:
-    """Return the sentences that mean other objects than the seal's second line says."""
-    try:
-        written = dict(json.loads(seal_of(masks).read_text().partition("\n")[2]))
-    except (OSError, ValueError, TypeError):  # releases up to 0.17.0 wrote no such line
-        return set()
+    """Return the sentences that mean other objects than the manifest of the masks says."""
+    written = read_manifest(masks).objects
     return {text for text, cell in _meant(rows).items() if written.get(text, cell) != cell}
 
 
@@ -154,9 +154,9 @@ def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
             if not place.exists():
                 place.mkdir(parents=True)
                 stack.callback(_remove_if_empty, place)
-        table, seal, part = (
+        table, manifest, part = (
             stack.enter_context(atomic_write(path))
-            for path in (folder / TABLE, seal_of(masks), masks)
+            for path in (folder / TABLE, manifest_of(masks), masks)
         )
         yield part
         old = _read_table(folder)
@@ -165,8 +165,8 @@ def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
         is_added = masks.exists() and (job.is_part or has_others)
         rows = _add_part(part, masks, earlier, job) if is_added else _new_rows(part, earlier, job)
         # What a person changed in the other frames and sentences stays protected.
-        has_edits = is_added and (not is_own(masks) or _edited_rows(masks, earlier))
-        seal.write_text("" if has_edits else f"{content_digest(part)}\n{json.dumps(_meant(rows))}")
+        has_edits = is_added and (why_kept(masks) or _edited_rows(masks, earlier))
+        Manifest({".": "edited"} if has_edits else digests_of(part), _meant(rows)).write(manifest)
         split = job.split or next((row.get("split") for row in earlier), "") or "train"
         rows = [row | {"video": name_of(video), "split": split} for row in rows]
         added = [column for column in COLUMNS if column not in old.columns]
@@ -251,8 +251,8 @@ def _add_part(part: Path, whole: Path, earlier: list[Row], job: Job) -> list[Row
     rows = [(row, members_of(tidy(row.get("object", "")) or ALL, objects)) for row in earlier]
     free = (name for name in map(object_name, count(1)) if name not in objects)
     asked = {tidy(sentence): (n, sentence) for n, sentence in enumerate(job.sentences)}
-    said = {tidy(row["expression"]) for row in earlier}
-    rows += [({"expression": text}, []) for key, (_, text) in asked.items() if key not in said]
+    known = {tidy(row["expression"]) for row in earlier}
+    rows += [({"expression": text}, []) for key, (_, text) in asked.items() if key not in known]
     for row, members in rows:
         if (text := tidy(row["expression"])) not in asked:
             continue

@@ -8,7 +8,6 @@ from typing import Any
 
 from losh.video_tool.predict.clips import Clip, Frame
 from losh.video_tool.predict.masked import MaskedFrame
-from losh.video_tool.predict.ownership import UNSEALED
 from losh.video_tool.predict.settings import Expression
 
 Write = Callable[[int, MaskedFrame], None]
@@ -40,6 +39,8 @@ class Job:
     """What labels call each sentence's objects; none, or an empty one: the sentence itself."""
     polygons: bool = False
     """Whether COCO has polygons in place of run lengths."""
+    is_download: bool = False
+    """Whether the outputs are only handed out, and need no manifests beside them."""
     tracks: dict[int, set[int]] = field(default_factory=dict)
     """A sentence's place -> the ids of its objects that a dataset has been given so far."""
 
@@ -54,11 +55,10 @@ class Job:
         return [expression.long for expression in self.expressions]
 
     def head(self) -> dict[str, Any]:
-        """Return the first items of each JSON file; they also mark it as ours."""
-        said = [{"sentence": long, "short": short} for long, short in self.expressions]
+        """Return the first items of each JSON file."""
+        texts = [{"sentence": long, "short": short} for long, short in self.expressions]
         rate = float(self.clip.rate)
-        head = {"clip": self.clip.name, "frames_per_second": rate, "expressions": said}
-        return head | {"seal": UNSEALED}
+        return {"clip": self.clip.name, "frames_per_second": rate, "expressions": texts}
 
     def seconds(self, frame: Frame) -> float:
         """Return when a frame is shown."""

@@ -15,12 +15,12 @@ import yaml
 
 from losh.core.media.masks import areas_of, iou, mask_iou
 from losh.core.media.pictures import PICTURES
-from losh.core.runtime.seals import seal_beside
+from losh.core.runtime.manifests import write_manifest
 from losh.video_tool.predict.clips import Frame
 from losh.video_tool.predict.job import Job, Write
+from losh.video_tool.predict.marks import MARK, marked_jpeg
 from losh.video_tool.predict.masked import Boxed, MaskedFrame
 from losh.video_tool.predict.outputs import json_lists
-from losh.video_tool.predict.ownership import MARK, marked_jpeg, seal
 from losh.video_tool.predict.polygons import coco_polygon, polygon_of
 
 LONGEST_LABEL = 64
@@ -65,7 +65,7 @@ def categories(names: Sequence[str]) -> list[dict[str, Any]]:
 def _objects(masked: MaskedFrame, job: Job) -> list[tuple[Boxed, list[str]]]:
     """Return a frame's objects with their sentences. Within a class, each is listed once."""
     found: dict[int, list[str]] = {}
-    objects, classes, said = masked.boxed, job.class_names, job.sentences
+    objects, classes, texts = masked.boxed, job.class_names, job.sentences
     size, boxes = masked.masks.shape[1:], np.array([one.bbox for one in objects]).reshape(-1, 4)
     starts, ends = boxes[:, :2], boxes[:, :2] + boxes[:, 2:]
     code = cache(lambda i: objects[i].patch.encode(size))
@@ -79,7 +79,7 @@ def _objects(masked: MaskedFrame, job: Job) -> list[tuple[Boxed, list[str]]]:
             and mask_iou(code(i), code(j)) >= SAME
         )
         sentences = found.setdefault(next(same, i), [])
-        sentences += {said[one.sentence]} - {*sentences}
+        sentences += {texts[one.sentence]} - {*sentences}
     return [(objects[i], sentences) for i, sentences in found.items()]
 
 
@@ -130,7 +130,6 @@ def write_coco(path: Path, job: Job) -> Iterator[Write]:
 
     with json_lists(path, head, "images", "annotations") as add:
         yield write
-    seal(path)
 
 
 def _polygon(one: Boxed) -> list[float]:
@@ -171,7 +170,7 @@ def write_yolo(folder: Path, job: Job) -> Iterator[Write]:
 
     yield write
     describe_yolo(folder / "data.yaml", {split}, classes, {"made_by": job.made_by})
-    seal_beside(folder)
+    write_manifest(folder)
     if inexact:
         job.notes.append(
             f"YOLO has one polygon per object, so thin lines join the pieces of {inexact} mask(s) "

@@ -22,9 +22,10 @@ from losh.core.configuration import read_yaml
 from losh.core.media.pictures import PICTURES
 from losh.core.runtime.files import atomic_write, content_digest
 from losh.core.runtime.limits import MAX_TEXT_BYTES
-from losh.core.runtime.seals import seal_of
+from losh.core.runtime.manifests import INSIDE, Manifest, manifest_of, read_manifest
 from losh.core.runtime.user_files import read_limited, read_limited_json
 from losh.errors import UserError, first_line
+from losh.migrations.outputs import entry_digests
 from losh.video_tool.exports.export import MALFORMED
 from losh.video_tool.predict.clips import Clip
 from losh.video_tool.predict.dataset import name_of
@@ -37,8 +38,14 @@ from losh.video_tool.predict.labels import (
     describe_yolo,
     place_of,
 )
-from losh.video_tool.predict.outputs import FORCE, OutputPaths, json_lists
-from losh.video_tool.predict.ownership import MERGED, VIDEO_LIST, is_merged
+from losh.video_tool.predict.outputs import (
+    FORCE,
+    MERGED,
+    VIDEO_LIST,
+    OutputPaths,
+    is_merged,
+    json_lists,
+)
 
 Row = dict[str, Any]
 CLASS = re.compile(r"^\d+", re.MULTILINE)
@@ -53,35 +60,27 @@ class MergedLabels:
     path: Path
     classes: list[str]
     entries: dict[str, Row]
-    """A video's name -> what `_entry` says of it, its `seal` and `details`, and in YOLO its frames'
-    `stems`."""
+    """A video's name -> what `_entry` says of it, and in YOLO its frames' `stems`."""
     images: dict[str, list[Row]]
     """Of COCO: a video's name -> its images, each with its `annotations`."""
     head: Row = field(default_factory=dict)
     """Of COCO: all but its videos, images and annotations."""
 
-    def is_edited(self, name: str) -> bool:
-        """Whether a video has labels, and they differ from those that were written."""
-        if not (digest := self.digest(name)):
-            return False
-        entry = self.entries[name]
-        # Entries of releases up to 0.17.0 have no `details`.
-        return digest != entry["seal"] or entry.get("details") not in (None, self._details(name))
-
-    def _details(self, name: str) -> str:
-        if self.path.is_dir():
-            return _details_of_files(self.path, self.entries[name], self.classes)
-        return _details_of_images(self.images[name])
-
-    def digest(self, name: str) -> str:
-        """Digest a video's classes and shapes, whatever their numbers; empty if it has none."""
+    def digests(self, name: str) -> dict[str, str]:
+        """Digest a video's labels for its manifest, whatever their numbers; {} if it has none."""
         if name not in self.entries:
-            return ""
+            return {}
         if not self.path.is_dir():
-            return _digest_of_images(self.images[name])
-        files = _yolo_files(self.path, self.entries[name], "labels")
-        texts = [_renumbered(file, map(ascii, self.classes)) for file in files if file.exists()]
-        return _digest(texts) if texts and (self.path / "data.yaml").exists() else ""
+            return _digests_of_images(self.images[name])
+        is_described = (self.path / "data.yaml").exists()
+        return (
+            _digests_of_files(self.path, self.entries[name], self.classes) if is_described else {}
+        )
+
+    def is_edited(self, name: str, digests: dict[str, str]) -> bool:
+        """Whether a video's labels, which have these digests, are not known to be as written."""
+        written = read_manifest(self.path, name).digests or entry_digests(self.entries[name])
+        return not (written and written.items() <= digests.items())
 
 
 def read_merged(path: Path) -> MergedLabels:
@@ -130,11 +129,11 @@ def check_merge(files: OutputPaths, source: Path, clip: Clip, is_part: bool) -> 
             dict(enumerate(old.classes)),
         ):
             raise UserError(f"the classes in {path / 'data.yaml'} were edited", FORCE)
-        if not old.digest(name):
+        if not (digests := old.digests(name)):
             continue
         entry, where = old.entries[name], f"{option} {path}"
         other, (first, last) = _folder_of(path) / entry["file_name"], entry["frames"]
-        if old.is_edited(name):
+        if old.is_edited(name, digests):
             raise UserError(f"the labels of {name} in {where} were edited", FORCE)
         if other.exists() and not other.samefile(source):
             raise UserError(f"{where} holds another video called {name}", "Rename one of them")
@@ -194,11 +193,11 @@ def _digest(value: Any) -> str:
 @contextmanager
 def coco_entry(path: Path, job: Job) -> Iterator[Path]:
     """Yield the file for `write_coco`. At the end its rows join those of the other videos."""
-    with atomic_write(path) as part:
+    entry = _entry(job, _folder_of(path))
+    with atomic_write(manifest_of(path, entry["name"])) as manifest, atomic_write(path) as part:
         yield part
         old, own = read_merged(path), _images_by_video(json.loads(part.read_bytes()))[1]
-        entry = _entry(job, _folder_of(path))
-        entry |= {"seal": _digest_of_images(own), "details": _details_of_images(own)}
+        Manifest(_digests_of_images(own)).write(manifest)
         for image in own:  # `frame_name` is for `import-masks`
             image |= {"frame_name": image["file_name"], "split": entry["split"]}
             image["file_name"] = _prefix(job) + image["file_name"]
@@ -219,13 +218,8 @@ def _images_by_video(data: Row) -> dict[int, list[Row]]:
     return images
 
 
-def _digest_of_images(images: list[Row]) -> str:
-    keys = ("category_id", "bbox", "segmentation")
-    return _digest([[[*map(row.get, keys)] for row in one["annotations"]] for one in images])
-
-
-def _details_of_images(images: list[Row]) -> str:
-    """Digest the annotations' tracks and other fields, whatever ids the file gives them."""
+def _digests_of_images(images: list[Row]) -> dict[str, str]:
+    """Digest each image's shapes, and all other fields, whatever ids the file gives them."""
     tracks: dict[str, int] = defaultdict(count(1).__next__)
 
     def counted(row: Row) -> Row:
@@ -236,17 +230,20 @@ def _details_of_images(images: list[Row]) -> str:
         for image in images
         for row in image["annotations"]
     ]
-    return _digest([sorted(row.items()) for row in rows])
+    keys = ("category_id", "bbox", "segmentation")
+    shapes = [[[*map(row.get, keys)] for row in one["annotations"]] for one in images]
+    return {"shapes": _digest(shapes), "details": _digest([sorted(row.items()) for row in rows])}
 
 
-def _details_of_files(folder: Path, entry: Row, classes: list[str]) -> str:
-    """Digest a video's tracks and pictures in a YOLO folder."""
-    tracks, pictures = (
-        [file for file in _yolo_files(folder, entry, kind) if file.exists()]
-        for kind in ("tracks", "images")
+def _digests_of_files(folder: Path, entry: Row, classes: list[str]) -> dict[str, str]:
+    """Digest a video's labels, and its tracks and pictures, in a YOLO folder; {} without labels."""
+    files = {kind: [*filter(Path.exists, _yolo_files(folder, entry, kind))] for kind in YOLO_FILES}
+    labels, tracks = (
+        [_renumbered(file, map(ascii, classes)) for file in files[kind]]
+        for kind in ("labels", "tracks")
     )
-    texts = [_renumbered(file, map(ascii, classes)) for file in tracks]
-    return _digest([texts, [*map(content_digest, pictures)]])
+    details = _digest([tracks, [*map(content_digest, files["images"])]])
+    return {"shapes": _digest(labels), "details": details} if labels else {}
 
 
 def _write_coco(
@@ -297,8 +294,8 @@ def _add_yolo(part: Path, folder: Path, job: Job) -> None:
     entries, mine = old.entries | {entry["name"]: entry}, [*dict.fromkeys(job.class_names)]
     taken = (stem for other in entries.values() if other is not entry for stem in other["stems"])
     _refuse_taken(folder, entry["stems"], taken)
-    texts = (_renumbered(file, map(ascii, mine)) for file in _yolo_files(part, own, "labels"))
-    entry |= {"seal": _digest([*texts]), "details": _details_of_files(part, own, mine)}
+    manifest = manifest_of(part, entry["name"])
+    Manifest(_digests_of_files(part, own, mine)).write(manifest)
     earlier = old.entries.get(entry["name"])
     gone = {file for kind in YOLO_FILES if earlier for file in _yolo_files(folder, earlier, kind)}
     # All is written before the first file is moved, so a full disk changes nothing.
@@ -313,9 +310,9 @@ def _add_yolo(part: Path, folder: Path, job: Job) -> None:
     splits = {one["split"] for one in entries.values()}
     describe_yolo(part / "data.yaml", splits, classes, {"made_by": _models_of(entries)} | more)
     (part / VIDEO_LIST).write_text(json.dumps({"classes": classes, "videos": [*entries.values()]}))
-    moves |= {part / name: folder / name for name in ("data.yaml", VIDEO_LIST)}
-    if folder.is_dir() and not old.entries and seal_of(folder).exists():  # the labels of one clip
-        gone.add(seal_of(folder))
+    moves |= {part / name: folder / name for name in ("data.yaml", VIDEO_LIST, manifest.name)}
+    if not old.entries and (folder / INSIDE).exists():  # the labels of one clip
+        gone.add(folder / INSIDE)
         for kind in YOLO_FILES:
             shutil.rmtree(folder / kind, ignore_errors=True)
     # Ultralytics knows its cache by the files' sizes alone.

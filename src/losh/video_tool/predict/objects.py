@@ -11,14 +11,16 @@ import tifffile
 
 from losh.core.media.tiffs import TIFFS
 from losh.core.runtime.files import atomic_write
-from losh.core.runtime.seals import seal_beside
+from losh.core.runtime.manifests import write_manifest
 from losh.core.runtime.spreadsheets import escaped
 from losh.errors import UserError
 from losh.video_tool.predict.dataset import name_of
 from losh.video_tool.predict.job import Job, Write, file_stem
+from losh.video_tool.predict.marks import MARK, marked_png
 from losh.video_tool.predict.masked import MaskedFrame
-from losh.video_tool.predict.ownership import MARK, TRACKS_HEADER, UNSEALED, marked_png, seal
 
+TRACKS_HEADER = "video,frame,image,time,track,class,area,x,y,left,top,width,height,score"
+"""Of the table of --tracks, in seconds and px; x and y are the centroid."""
 _MOST = 2**16 - 1
 """Track ids that 16 bits hold."""
 
@@ -40,8 +42,7 @@ def write_label_images(path: Path, job: Job) -> Iterator[Write]:
             labels[one.patch.box][one.patch.pixels] = one.track
         overlaps += bool(np.count_nonzero(labels) < sum(areas.values()))
         if is_stack:
-            mark = UNSEALED if t == job.clip.first else MARK
-            stack.write(labels, compression="zlib", software=mark, metadata=None)
+            stack.write(labels, compression="zlib", software=MARK, metadata=None)
         else:
             file = path / f"{file_stem(t, masked.frame)}.png" if path.is_dir() else path
             file.write_bytes(marked_png(labels))
@@ -51,8 +52,6 @@ def write_label_images(path: Path, job: Job) -> Iterator[Write]:
             is_big = job.clip.count * job.clip.size[0] * job.clip.size[1] > 2**33
             stack = files.enter_context(tifffile.TiffWriter(path, bigtiff=is_big, ome=False))
         yield write
-    if is_stack:
-        seal(path)
     if overlaps:
         job.notes.append(
             f"objects overlap in {overlaps} frame(s): --label-images gives such pixels to the "
@@ -89,4 +88,4 @@ def join_tracks(parts: Iterable[Path], path: Path) -> None:
             with one.open("rb") as rows:
                 rows.readline()
                 shutil.copyfileobj(rows, file)
-    seal_beside(path)
+    write_manifest(path)

@@ -1,6 +1,7 @@
 """The outputs of `losh predict`: checked before any work, then written whole or not at all."""
 
 import json
+import os
 import re
 import shutil
 import tempfile
@@ -14,16 +15,20 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from losh.core.media.images import open_image
-from losh.core.runtime.seals import files_in, seal_of
+from losh.core.runtime.manifests import INSIDE, files_in, manifest_of, why_kept
 from losh.errors import UserError, reason
-from losh.video_tool.predict.ownership import is_marked, is_merged, marked_png, why_kept
+from losh.video_tool.predict.marks import MARK, is_marked, marked_png
 from losh.video_tool.predict.video import CUTOUTS, MATTES
 
 MASK = re.compile(r"(\d+/)?[^/]+\.png")
 """A mask's path in its folder: a frame, of several sentences below the sentence's number."""
-YOLO = re.compile(r"\.losh-predict|data\.yaml|images/\w+/[^/]+\.jpg|(labels|tracks)/.+\.txt")
+YOLO = re.compile(r"data\.yaml|images/\w+/[^/]+\.jpg|(labels|tracks)/.+\.txt")
 """The paths in a folder of --yolo."""
 YOLO_NAMES = ("data.yaml", "images", "labels", "tracks")
+MERGED = f"{MARK}, several videos"
+"""The description of a COCO file to which videos are added."""
+VIDEO_LIST = ".losh-videos.json"
+"""In a YOLO folder to which videos are added."""
 STILLS = (".png", ".jpg", ".jpeg")
 ELSEWHERE = "Name another place"
 FORCE = f"{ELSEWHERE}, move it away, or add --overwrite"
@@ -90,7 +95,7 @@ class OutputPaths:
     """A folder of own data, to which the clip is added."""
     shared: tuple[str, ...] = ()
     """Of --coco and --yolo, those that hold several videos: the clip is added to them."""
-    # Receipts digest a request's repr, which stays that of earlier releases.
+    # Stored manifests digest a request's repr: with another, a batch would drop corrections.
     label_images: Path | None = field(default=None, repr=False)
     """Each pixel's track id: a folder of PNGs, or one TIFF."""
     tracks: Path | None = field(default=None, repr=False)
@@ -179,7 +184,9 @@ class OutputPaths:
                     raise UserError(f"{option} {path} would overwrite the clip {clip}", ELSEWHERE)
             if path.exists() and (not is_folder or any(path.iterdir())):
                 self.check_replaceable(option, path)
-                _refuse_other_files(path, option)
+                if is_folder:
+                    _refuse_other_files(path, option)
+            manifest_of(path).exists()  # which raises where its name is too long
         parent = next(folder for folder in target.parents if folder.exists())
         with tempfile.NamedTemporaryFile(dir=parent, prefix=".part-"):
             pass  # only writing tells: /proc, a disk that is mounted read-only
@@ -188,6 +195,15 @@ class OutputPaths:
         """Refuse to replace, without `overwrite`, what somebody else wrote or edited."""
         if not self.overwrite and (why := why_kept(path)):
             raise UserError(f"{option} {path} exists, and {why}", FORCE)
+
+
+def is_merged(path: Path) -> bool:
+    """Return whether a COCO file or a YOLO folder is one to which videos are added."""
+    if not os.path.isfile(path):
+        return os.path.isfile(path / VIDEO_LIST)
+    with path.open("rb") as file:
+        head = re.sub(rb"\s*([{:])\s*", rb"\1", file.read(200))
+    return head.startswith(f'{{"info":{{"description":"{MERGED}"'.encode())
 
 
 def _file_names(sentences: Sequence[str]) -> list[str]:
@@ -216,7 +232,7 @@ def _refuse_other_files(folder: Path, option: str) -> None:
     for file in files_in(folder):
         name = file.relative_to(folder).as_posix()
         if is_yolo:
-            fits = bool(YOLO.fullmatch(name)) and seal_of(folder).is_file()
+            fits = bool(YOLO.fullmatch(name)) and (folder / INSIDE).is_file()
         else:
             fits = bool(MASK.fullmatch(name)) and (is_marked(file) or _is_mask(file))
         if not fits:

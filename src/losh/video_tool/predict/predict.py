@@ -16,6 +16,7 @@ import numpy as np
 
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import atomic_write
+from losh.core.runtime.manifests import write_manifest
 from losh.core.runtime.memory import check_memory
 from losh.core.runtime.progress import Progress
 from losh.errors import UserError, memory_advice
@@ -26,10 +27,10 @@ from losh.video_tool.predict.corrections import Choice, Correction, in_part, nee
 from losh.video_tool.predict.dataset import check_entry, name_of
 from losh.video_tool.predict.inverse import Subjects, rank
 from losh.video_tool.predict.job import Job
+from losh.video_tool.predict.marks import marked_png
 from losh.video_tool.predict.masked import MaskedFrame
 from losh.video_tool.predict.merged_labels import ENTRIES, check_merge, read_merged
-from losh.video_tool.predict.outputs import OutputPaths
-from losh.video_tool.predict.ownership import is_merged, marked_png
+from losh.video_tool.predict.outputs import OutputPaths, is_merged
 from losh.video_tool.predict.ranges import Bound
 from losh.video_tool.predict.settings import (
     READY_MODEL,
@@ -144,29 +145,19 @@ class Session:
     def _predict(self, request: Request) -> Summary:
         clip, files = self._open(request), request.files
         subjects = Subjects.of(request.sentences, request.invert, self.is_zero_shot)
-        corrections = subjects.of_searched(request.corrections or [None] * len(request.sentences))
-        if sum(map(bool, corrections)) < sum(map(bool, request.corrections)):
-            raise UserError("the background takes no correction", "Correct the other sentences")
-        for one in chain(*map(parts_of, corrections)):
-            if isinstance(one, Prompt):
-                in_part(one, clip)
-        search = bool(files.candidates) or any(map(needs_search, corrections))
-        model = self._load(request.is_corrected, search)
+        corrections = _checked_corrections(request, subjects, clip)
         pairs = zip(subjects.searched, corrections, strict=True)
         read = [text for text, one in pairs if files.candidates or needs_search(one)]
+        model = self._load(request.is_corrected, search=bool(read))
         model.check_wording(read)
         expressions = self._expressions(model, subjects, request.shorts, read)
         targets = None
         if model.correctable:
-            rankings = rank(model, clip, expressions) if search else repeat(None, len(expressions))
+            rankings = rank(model, clip, expressions) if read else repeat(None, len(expressions))
             choices = [Choice.of(*pair) for pair in zip(rankings, corrections, strict=True)]
-            for sentence, choice in zip(subjects.searched, choices, strict=True):
-                self.say(choice.describe(sentence) + ": see --candidates" * choice.is_close)
-            if files.candidates:  # first, so that it can be looked at during the tracking
-                with atomic_write(files.candidates) as part:
-                    part.write_bytes(marked_png(draw_candidates(clip, choices)[..., ::-1]))
-                if len(files.requested()) == 1:
-                    return Summary(clip.count, [], [*clip.notes])
+            self._show(choices, subjects.searched, clip, files.candidates)
+            if [*files.requested()] == ["--candidates"]:
+                return Summary(clip.count, [], [*clip.notes])
             targets = [choice.target_in(clip) for choice in choices]
         named, is_part = subjects.named(expressions), _is_part(request, clip)
         job = Job(clip, named, self.name, request.path, request.split, is_part)
@@ -174,6 +165,17 @@ class Session:
         job = replace(job, classes=classes, polygons=request.polygons)
         stream = model.track(clip, targets) if targets else model.mask(clip, expressions)
         return write_stream(job, subjects.apply(stream), files)
+
+    def _show(
+        self, choices: list[Choice], sentences: Sequence[str], clip: Clip, picture: Path | None
+    ) -> None:
+        """Say and draw what was chosen: now, so that it can be looked at during the tracking."""
+        for sentence, choice in zip(sentences, choices, strict=True):
+            self.say(choice.describe(sentence) + ": see --candidates" * choice.is_close)
+        if picture:
+            with atomic_write(picture) as part:
+                part.write_bytes(marked_png(draw_candidates(clip, choices)[..., ::-1]))
+            write_manifest(picture)
 
     def _open(self, request: Request) -> Clip:
         """Check all that needs no network, and open the clip."""
@@ -248,6 +250,17 @@ class Session:
                 why = "has no short stream"
             self.say(f"this model {why}: --short changes nothing")
         return expressions
+
+
+def _checked_corrections(request: Request, subjects: Subjects, clip: Clip) -> list[Correction]:
+    """Return the correction of each sentence that is searched for; refuse an impossible one."""
+    corrections = subjects.of_searched(request.corrections or [None] * len(request.sentences))
+    if sum(map(bool, corrections)) < sum(map(bool, request.corrections)):
+        raise UserError("the background takes no correction", "Correct the other sentences")
+    for one in chain(*map(parts_of, corrections)):
+        if isinstance(one, Prompt):
+            in_part(one, clip)
+    return corrections
 
 
 def _is_part(request: Request, clip: Clip) -> bool:

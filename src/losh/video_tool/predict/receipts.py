@@ -1,8 +1,8 @@
-"""A batch's receipts: hidden files that say of what each output was made, and what it held."""
+"""Which outputs a batch skips: their manifests say of what each was made."""
 
 import hashlib
-import os
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -10,16 +10,15 @@ from typing import Any
 
 import losh
 from losh.core.params.zero_shot_models import MODELS
-from losh.core.runtime.files import content_digest, write_json
+from losh.core.reuse.ast_digest import code_digest
 from losh.core.runtime.hub import model_identity
 from losh.core.runtime.machine import pick_device
-from losh.core.runtime.seals import LEFTOVERS
+from losh.core.runtime.manifests import Manifest, digests_of, manifest_of, read_manifest, why_kept
 from losh.data.download.folder_media import visible
 from losh.errors import UserError
 from losh.video_tool.predict.dataset import masks_of, name_of
 from losh.video_tool.predict.merged_labels import read_merged
 from losh.video_tool.predict.outputs import OutputPaths
-from losh.video_tool.predict.ownership import is_own, read_receipt, receipt_of
 from losh.video_tool.predict.predict import Request, Session
 
 WEIGHTS = {"chooser", *(key for keys in MODELS.values() for key in keys)}
@@ -37,22 +36,17 @@ class Output:
     entry: str = ""
     """The video's name there."""
 
-    @property
-    def receipt(self) -> Path:
-        """The hidden file."""
-        if self.entry and self.option == "--yolo":
-            return self.path / f".{self.entry}.done"
-        return receipt_of(self.path, self.entry)
+    def manifest(self) -> Manifest:
+        """Read what it held when it was written."""
+        return read_manifest(self.path, self.entry)
 
-    def digest(self) -> str:
-        """Digest what it holds now; empty if it is missing."""
-        if self.entry:
-            return read_merged(self.path).digest(self.entry)
-        return content_digest(self.path, LEFTOVERS) if self.path.exists() else ""
+    def record(self, made_of: dict[str, str]) -> None:
+        """Add to its manifest of what it was made."""
+        replace(self.manifest(), made_of=made_of).write(manifest_of(self.path, self.entry))
 
-    def is_edited(self) -> bool:
-        """Whether what it holds differs from what was written."""
-        return read_merged(self.path).is_edited(self.entry) if self.entry else not is_own(self.path)
+    def digests(self) -> dict[str, str]:
+        """Digest what it holds now; {} if it is missing."""
+        return read_merged(self.path).digests(self.entry) if self.entry else digests_of(self.path)
 
 
 def outputs_of(request: Request) -> list[Output]:
@@ -61,7 +55,7 @@ def outputs_of(request: Request) -> list[Output]:
     return [
         Output(option, masks_of(path, request.path))
         if option == "--dataset"
-        else Output(option, Path(os.path.abspath(path)), name if option in files.shared else "")
+        else Output(option, path, name if option in files.shared else "")
         for option, path, _ in files.each(request.sentences)
     ]
 
@@ -79,16 +73,17 @@ class Receipts:
         """Return the outputs that are yet to be made; say which are kept as the user left them."""
         asked, stale = _asked(request), set()
         for output in outputs_of(request):
-            recorded, digest = read_receipt(output.receipt), output.digest()
-            model, is_same = recorded.get("model"), recorded.get("output") == digest
-            if not digest or recorded.get("asked") != asked:
+            manifest, now = output.manifest(), output.digests()
+            model = manifest.made_of.get("model")
+            if not now or manifest.made_of.get("asked") != asked:
                 stale.add(output.option)
-            elif is_same and model == self._model:
+            elif now == manifest.digests and model == self._model:
                 continue
             elif (
                 model in (CORRECTED, self._model)
-                and (is_same or output.is_edited())
                 and not request.files.overwrite
+                # One that only lacks frames is made again.
+                and (manifest.digests.keys() <= now.keys() or why_kept(output.path))
             ):
                 what = f"{request.path.name}: your corrections in {output.option} are kept"
                 self.session.say(f"{what}; --overwrite replaces them")
@@ -100,7 +95,7 @@ class Receipts:
         """Record that a request's outputs are complete."""
         facts = {"subject": _subject(request), "asked": _asked(request), "model": self._model}
         for output in outputs_of(request):
-            write_json(output.receipt, facts | {"output": output.digest()})
+            output.record(facts)
 
     @cached_property
     def _model(self) -> str:
@@ -115,22 +110,21 @@ class Receipts:
                 with suppress(UserError):  # if the model needs these weights, it will say so
                     params[key] = params[key], model_identity(params[key])
         weights = model if model in MODELS else (self.session.name, model_identity(model))
-        return _digest(weights, settings, params, content_digest(Path(losh.__file__).parent))
+        return _digest(weights, settings, params, code_digest(Path(losh.__file__).parent))
 
 
-def amend_receipts(request: Request) -> None:
-    """After a run on one clip, have a batch keep what corrects its masks, and redo all else."""
+@contextmanager
+def keeping_corrections(request: Request) -> Iterator[None]:
+    """Around a run on one clip: have a batch keep what corrects its masks. It redoes all else."""
+    before = [(output, output.manifest().made_of) for output in outputs_of(request)]
+    yield
     is_part = request.start is not None or request.end is not None
-    for output in outputs_of(request):
-        if not (recorded := read_receipt(output.receipt)):
-            continue
+    for output, recorded in before:
         is_chosen = any(request.corrections) and recorded.get("subject") == _subject(request)
         # A dataset keeps the masks of the sentences and frames that this run has left out.
         has_corrections = is_part or any(request.corrections) or recorded.get("model") == CORRECTED
-        if is_chosen or (has_corrections and output.option == "--dataset"):
-            write_json(output.receipt, recorded | {"model": CORRECTED, "output": output.digest()})
-        else:
-            output.receipt.unlink()
+        if recorded and (is_chosen or (has_corrections and output.option == "--dataset")):
+            output.record(recorded | {"model": CORRECTED})
 
 
 def _subject(request: Request) -> str:

@@ -24,7 +24,7 @@ from losh.core.media.decoding import HDR, Colours
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
 from losh.video_tool.predict.clips import Clip, Frame
-from losh.video_tool.predict.ownership import UNSEALED, seal
+from losh.video_tool.predict.marks import MARK, png_chunk
 from losh.video_tool.predict.sound import PCM, SoundTrack
 from losh.video_tool.predict.timecodes import TRACK_RATES, whole_rate
 
@@ -260,10 +260,10 @@ class VideoWriter:
 def encoded(
     path: Path, clip: Clip, encoding: Encoding, is_part: bool = False
 ) -> Iterator[VideoWriter]:
-    """Yield a writer into `path` itself, which is whole and sealed when the block ends well."""
+    """Yield a writer into `path` itself, which is whole when the block ends well."""
     options = MUXER if encoding.container == "mp4" else {}
     file = av.open(str(path.absolute()), "w", format=encoding.container, options=options)
-    file.metadata["comment"] = UNSEALED
+    file.metadata["comment"] = MARK
     try:
         with closing(VideoWriter(file, clip, encoding, is_part)) as writer:
             yield writer
@@ -276,7 +276,6 @@ def encoded(
     file.close()
     if has_room:
         _shape_pixels(path, clip)
-    seal(path)
 
 
 def trial_encode(what: str, clip: Clip, encoding: Encoding) -> None:
@@ -343,7 +342,7 @@ def colour_chunk(clip: Clip) -> bytes:
         body = b"cICP" + bytes([primaries, transfer, 0, 1])  # RGB of full range
     else:
         return b""
-    return struct.pack(">I", len(body) - 4) + body + struct.pack(">I", zlib.crc32(body))
+    return png_chunk(body)
 
 
 def legend(

@@ -13,12 +13,13 @@ import numpy as np
 
 from losh.core.media.drawing import paint, shade
 from losh.core.runtime.files import atomic_write
-from losh.core.runtime.seals import seal_beside
+from losh.core.runtime.manifests import Manifest, digests_of, manifest_of
 from losh.errors import UserError, reason
 from losh.video_tool.predict.clips import Clip
 from losh.video_tool.predict.dataset import dataset_entry, write_runs
 from losh.video_tool.predict.job import Job, Write, file_stem
 from losh.video_tool.predict.labels import write_coco, write_yolo
+from losh.video_tool.predict.marks import marked_jpeg, marked_png
 from losh.video_tool.predict.masked import MaskedFrame
 from losh.video_tool.predict.merged_labels import ENTRIES
 from losh.video_tool.predict.objects import write_label_images, write_tracks
@@ -30,7 +31,6 @@ from losh.video_tool.predict.outputs import (
     mask_folder,
     write_masks,
 )
-from losh.video_tool.predict.ownership import marked_jpeg, marked_png, seal
 from losh.video_tool.predict.video import (
     COLOURS,
     CUTOUTS,
@@ -86,28 +86,39 @@ def write_outputs(job: Job, frames: Iterable[tuple[int, MaskedFrame]], files: Ou
     wanted.sort(key=lambda one: (one[0] in files.shared, one[0] == "--dataset"))
     try:
         with ExitStack() as places, ExitStack() as writers:
-            writes, stored = [], writers.enter_context(closing(job.clip.stored()))
-            for option, path, place in wanted:
-                if option == "--dataset":
-                    part = places.enter_context(dataset_entry(path, job))
-                elif option in files.shared:
-                    part = places.enter_context(ENTRIES[option](path, job))
-                elif KINDS[option].is_folder(path):
-                    part = places.enter_context(mask_folder(path, option))
+            writes, manifests = [], {}
+            stored = writers.enter_context(closing(job.clip.stored()))
+            for option, path, sentence in wanted:
+                place = _place_of(option, path, job, files)
+                if option in ("--dataset", "--yolo", *files.shared) or job.is_download:
+                    part = places.enter_context(place)  # the first three write their own manifests
                 else:
-                    part = places.enter_context(atomic_write(path))
-                writes.append((option, place, writers.enter_context(WRITERS[option](part, job))))
+                    manifest = places.enter_context(atomic_write(manifest_of(path)))
+                    manifests[manifest] = part = places.enter_context(place)
+                writes.append((option, sentence, writers.enter_context(WRITERS[option](part, job))))
             for t, masked in frames:
                 own = masked if job.clip.aspect == 1 else _as_stored(masked, next(stored))
-                for option, place, write in writes:
-                    write(t, masked if option in SQUARE else _alone(own, place))
-        if files.tracks:
-            seal_beside(files.tracks)
+                for option, sentence, write in writes:
+                    write(t, masked if option in SQUARE else _alone(own, sentence))
+            writers.close()
+            for manifest, part in manifests.items():
+                Manifest(digests_of(part)).write(manifest)
     except MemoryError:  # PyAV's is an FFmpegError too
         raise
     except (OSError, av.error.FFmpegError) as error:
         names = ", ".join(str(path) for _, path, _ in wanted)
         raise Unwritable(f"{names} cannot be written ({reason(error)})") from None
+
+
+def _place_of(
+    option: str, path: Path, job: Job, files: OutputPaths
+) -> AbstractContextManager[Path]:
+    """Return a context with the file or folder to fill; the output appears when that ends."""
+    if option == "--dataset":
+        return dataset_entry(path, job)
+    if option in files.shared:
+        return ENTRIES[option](path, job)
+    return mask_folder(path, option) if KINDS[option].is_folder(path) else atomic_write(path)
 
 
 def _alone(masked: MaskedFrame, place: int | None) -> MaskedFrame:
@@ -201,7 +212,6 @@ def _frame_rows(
 
     with json_lists(path, job.head() | about, "frames") as add:
         yield write
-    seal(path)
 
 
 def _scores(masked: MaskedFrame) -> dict[str, Any]:
