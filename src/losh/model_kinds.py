@@ -7,7 +7,7 @@ imported when it is asked for, so that no stage loads or watches the code of ano
 from dataclasses import dataclass, field
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import Literal, Protocol, TypeVar, cast
+from typing import Literal, Protocol, TypeVar, cast, runtime_checkable
 
 from losh.core.params import Params
 from losh.core.params.zero_shot_models import MODELS
@@ -63,6 +63,17 @@ class _Masking(Protocol):
     def chooser(self) -> str | None: ...
 
 
+@runtime_checkable
+class _OfSegmenter(Protocol):
+    """What only the `Options` have."""
+
+    @property
+    def stored(self) -> Path | None: ...
+
+    @property
+    def scale(self) -> float | str | None: ...
+
+
 def kind_of(model: Params | Path, options: _Masking | None = None) -> ModelKind:
     """Pick the kind of a run's parameters, of a model file, or of a zero-shot model's name.
 
@@ -75,9 +86,8 @@ def kind_of(model: Params | Path, options: _Masking | None = None) -> ModelKind:
         UserError: the kind is the video tool's, which is not installed.
     """
     name = _of_params(model) if isinstance(model, Params) else _of_file(model)
-    if (stored := getattr(options, "stored", None)) and (
-        name == "zero_shot" or _has_candidates(stored)
-    ):
+    stored = options.stored if isinstance(options, _OfSegmenter) else None
+    if stored and (name == "zero_shot" or _has_candidates(stored)):
         name = "stored_candidates"
     if name == "network" and options and _asks_for_the_tool(model, options):
         name = "refined"
@@ -117,4 +127,5 @@ def _asks_for_the_tool(model: Params | Path, options: _Masking) -> bool:
     start = model.train.start.file if isinstance(model, Params) else None  # it may be scored too
     if start and kind_of(start).runs_tool:
         return True
-    return bool(options.refine or options.chooser or getattr(options, "scale", None))
+    scale = options.scale if isinstance(options, _OfSegmenter) else None
+    return bool(options.refine or options.chooser or scale)

@@ -41,20 +41,22 @@ class CandidateObject(Protocol):
         """Return the masks of all candidates whose tracks start in this frame; None: unknown."""
 
 
-def refusal_of(found: TrackedObject) -> str:
-    """Return the line with which the model refused the object's sentence in this video, or "".
+@runtime_checkable
+class RefusedObject(Protocol):
+    """What a `TrackedObject` also has in every frame if its sentence was refused; it is empty."""
 
-    Such an object has it as its field `refusal` in every frame, and its masks are empty.
-    """
-    return getattr(found, "refusal", "")
+    @property
+    def refusal(self) -> str:
+        """One line that says why."""
+
+
+def refusal_of(found: TrackedObject) -> str:
+    """Return the line with which the model refused the object's sentence in this video, or ""."""
+    return found.refusal if isinstance(found, RefusedObject) else ""
 
 
 class Tracker(Protocol):
-    """Finds one object per sentence in a video and yields its masks frame by frame.
-
-    The video tool's trackers have further members. Callers test for these by name, and so need not
-    import the tool: `is_cut`, `download_size` and `weights` (`CandidateModel`).
-    """
+    """Finds one object per sentence in a video and yields its masks frame by frame."""
 
     def start(
         self, video: Video[F], sentences: Sequence[tuple[str, str]]
@@ -67,3 +69,29 @@ class Tracker(Protocol):
         Yields:
             The source's own frame, and one object per sentence.
         """
+
+
+@runtime_checkable
+class ChunkedTracker(Tracker, Protocol):
+    """A tracker whose network reads a video in chunks, so that it can do with less memory."""
+
+    def halved(self, frames: int) -> tuple[Tracker, int] | None:
+        """Return a copy with half the chunk for a video of this length, and that chunk.
+
+        None at a chunk of one frame.
+        """
+
+
+@runtime_checkable
+class PretrainedTracker(Tracker, Protocol):
+    """A tracker that loads pretrained networks when it needs them, as the video tool's do."""
+
+    @property
+    def weights(self) -> dict[str, str]:
+        """The names of its weights, by their keys in the section `zero_shot`."""
+
+    def is_cut(self, sentence: str) -> bool:
+        """See Segmenter."""
+
+    def download_size(self, search: bool = True) -> int:
+        """See Segmenter."""

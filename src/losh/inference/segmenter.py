@@ -13,7 +13,7 @@ from losh.core.media.stores import FrameStore
 from losh.core.media.videos import Size, StoredVideo
 from losh.data.clips.samples import Sample
 from losh.errors import NotFinite, UserError
-from losh.inference.interface import Tracker
+from losh.inference.interface import PretrainedTracker, Tracker
 from losh.inference.predictor import Predictor
 
 
@@ -147,7 +147,7 @@ class Segmenter:
 
     def is_cut(self, sentence: str) -> bool:
         """Return True if the model silently reads only the beginning of the sentence."""
-        return self.tracker.is_cut(sentence) if hasattr(self.tracker, "is_cut") else False
+        return isinstance(self.tracker, PretrainedTracker) and self.tracker.is_cut(sentence)
 
     def download_size(self, search: bool = True) -> int:
         """Return the bytes of the weights that the first video will download.
@@ -156,4 +156,4 @@ class Segmenter:
             search: False where boxes or points give all objects.
         """
         tracker = self.tracker
-        return tracker.download_size(search) if hasattr(tracker, "download_size") else 0
+        return tracker.download_size(search) if isinstance(tracker, PretrainedTracker) else 0

@@ -6,10 +6,10 @@ that carries a state from frame to frame, becomes a class with the same `start`.
 
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache, partial
 from itertools import accumulate, islice
-from typing import Any, cast
+from typing import Self
 
 import numpy as np
 import torch
@@ -87,6 +87,12 @@ class WholeVideoTracker:
 
     def _is_cached(self, features: FeatureStore, video: str) -> bool:
         return features.has(video)
+
+    def halved(self, frames: int) -> tuple[Self, int] | None:
+        """See ChunkedTracker."""
+        longest = max(map(len, chunks(frames, self.chunk or frames)))
+        half = (longest + 1) // 2
+        return (replace(self, chunk=half), half) if longest > 1 else None
 
     def start(
         self, video: Video[F], sentences: Sequence[tuple[str, str]]
@@ -166,8 +172,9 @@ class WholeVideoTracker:
         """
 
         def encode(images: Sequence[np.ndarray], span: slice) -> tuple[Clips, VideoFeats]:
-            store, stored = self.cache_of(video), cast(Any, video)
-            cached = store.window(stored.name, stored.indices[span]) if store else ()
+            cached: tuple[Tensor, ...] = ()
+            if isinstance(video, StoredVideo) and (store := self.cache_of(video)):
+                cached = store.window(video.name, video.indices[span])
             return self._encode(np.stack(images), cached)
 
         input_size = self.predictor.input_size

@@ -10,7 +10,7 @@ from losh.core.media.masks import Rle, encode, mask_iou
 from losh.core.media.videos import F, SomeFrames, StoredVideo, Video
 from losh.core.params import ZeroShotParams
 from losh.data.clips.samples import Sample
-from losh.inference.interface import Tracker
+from losh.inference.interface import ChunkedTracker, Tracker
 from losh.inference.segmenter import Network, SampleSet, Segmenter, frame_of
 from losh.video_tool.candidates.candidate import Expressions, FoundObject
 from losh.video_tool.pretrained.prompts import Prompt
@@ -29,6 +29,11 @@ class RefiningTracker:
     inner: Tracker
     params: ZeroShotParams
     device: torch.device
+
+    def halved(self, frames: int) -> tuple[Tracker, int] | None:
+        """See ChunkedTracker."""
+        found = self.inner.halved(frames) if isinstance(self.inner, ChunkedTracker) else None
+        return found and (replace(self, inner=found[0]), found[1])
 
     def start(
         self, video: Video[F], sentences: Expressions

@@ -9,6 +9,7 @@ from losh.core.params.zero_shot_models import MODELS
 from losh.errors import UserError
 from losh.inference.cached_features import open_features
 from losh.inference.factory import load_segmenter
+from losh.inference.interface import PretrainedTracker
 from losh.inference.network import NetworkSegmenter
 from losh.inference.options import Options
 from losh.inference.segmenter import Segmenter
@@ -31,7 +32,8 @@ def load_zero_shot(path: Path, device: torch.device, options: Options) -> Segmen
     own = {"chooser": str(path.absolute())} if CHOOSES_FOR in config else {}
     name = zero_shot_name(config) or str(path)
     ready = make_model(name, options.zero_shot().model_copy(update=own), device)
-    return refined(Segmenter(ready, ready.description, ready.reads_short), device, options)
+    tracker: PretrainedTracker = ready  # so that mypy checks what `Segmenter` relies on
+    return refined(Segmenter(tracker, ready.description, ready.reads_short), device, options)
 
 
 def load_own_clips(path: Path, device: torch.device, options: Options) -> Segmenter:
@@ -66,7 +68,9 @@ def load_head(path: Path, device: torch.device, options: Options) -> NetworkSegm
 
 def refined(segmenter: Segmenter, device: torch.device, options: Options) -> Segmenter:
     """Add the refinement that `options` ask for, unless SAM 2 makes the masks already."""
-    if options.refine is None or "sam2" in getattr(segmenter.tracker, "weights", ()):
+    tracker = segmenter.tracker
+    has_sam2 = isinstance(tracker, PretrainedTracker) and "sam2" in tracker.weights
+    if options.refine is None or has_sam2:
         return segmenter
     from losh.video_tool.refined import RefinedSegmenter
 

@@ -5,7 +5,7 @@ from collections.abc import Generator, Sequence
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, cast, overload
+from typing import Any, overload
 
 import numpy as np
 import torch
@@ -27,6 +27,7 @@ from losh.video_tool.predict.masked import MaskedFrame, decode_parts
 from losh.video_tool.predict.photos import upright
 from losh.video_tool.predict.settings import Expression, Settings, check_sentences, find_model
 from losh.video_tool.predict.vocabulary import require_trained_subject, trained_words
+from losh.video_tool.trained_head.model import HeadWithFallback
 from losh.video_tool.zero_shot.model import CandidateModel
 
 _Pictures = Sequence[np.ndarray] | Sequence[Image.Image] | Image.Image
@@ -65,19 +66,20 @@ class Model:
         self.segmenter = make_segmenter(path, device, options)
         self.device, self.settings = device, settings
         self.tracker = self.segmenter.tracker
-        if (settings.strict or settings.fixed_camera) and not hasattr(self.tracker, "strict"):
+        head = self.tracker if isinstance(self.tracker, HeadWithFallback) else None
+        if (settings.strict or settings.fixed_camera) and not head:
             option = "--strict" if settings.strict else "--fixed-camera"
             what = f"{option} is for models of the recipe my_videos, not for {model or path}"
             raise UserError(what, "Leave it out")
-        if settings.strict:
-            self.tracker = replace(cast(Any, self.tracker), strict=True)
+        if head and settings.strict:
+            self.tracker = replace(head, strict=True)
         self.reads_short, self.trained_on = self.segmenter.reads_short, self.segmenter.description
         if network := self.segmenter.network:
             self.settings = settings.for_model(network.config.get(SHORT_TEXT_MODE))
             self.predictor, self.config = network.predictor, network.config
             self.window: int = network.config["window"]
             self._trained_words = trained_words(network.config) if model is None else None
-        elif not getattr(self.tracker, "network", None):  # a model with a fallback has one
+        elif not (head and head.network):
             # The other settings are a network's.
             self.settings = Settings(
                 mode=settings.mode,
@@ -184,7 +186,7 @@ class Model:
     @property
     def correctable(self) -> bool:
         """Whether the model has `candidates` and can `track`, as zero-shot models do."""
-        return hasattr(self.tracker, "propose") and hasattr(self.tracker, "follow")
+        return isinstance(self.tracker, CandidateModel)
 
     def candidates(
         self,
@@ -222,11 +224,11 @@ class Model:
 
     def corrector(self) -> CandidateModel:
         """Return the tracker, or raise a UserError if it takes no corrections."""
-        if not self.correctable:
+        if not isinstance(self.tracker, CandidateModel):
             raise UserError(
                 "this model shows no candidates and takes no pick or box", "Use the model losh_sam2"
             )
-        return cast(CandidateModel, self.tracker)
+        return self.tracker
 
     @staticmethod
     def _masked(
@@ -267,7 +269,8 @@ class Model:
         if not self.reads_short:
             return [Expression(*pair) for pair in zip(sentences, shorts or sentences, strict=True)]
         shorts = shorts or self._shortened(sentences)
-        for text in filter(getattr(self.tracker, "is_prompt_cut", self.is_cut), shorts):
+        is_cut = self.corrector().is_prompt_cut if self.correctable else self.is_cut
+        for text in filter(is_cut, shorts):
             raise _too_long("short expression", text)
         return [Expression(*pair) for pair in zip(sentences, shorts, strict=True)]
 
@@ -295,8 +298,8 @@ class Model:
                 raise _too_long("sentence", sentence)
             if self._trained_words is not None:
                 require_trained_subject(sentence, self._trained_words)
-        if self.settings.strict:
-            cast(Any, self.tracker).check_wording(searched)
+        if self.settings.strict and isinstance(self.tracker, HeadWithFallback):
+            self.tracker.check_wording(searched)
 
     def unknown_words(self, sentences: Sequence[str]) -> list[str]:
         """Return the words that the weights never saw, in their order, if the model can tell."""

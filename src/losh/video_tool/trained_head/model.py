@@ -100,6 +100,11 @@ class HeadWithFallback(LoshSam2):
         for frame, found in self.follow(video, [one.chosen for one in rankings]):
             yield frame, [refused.get(place, one) for place, one in enumerate(found)]
 
+    def halved(self, frames: int) -> tuple[HeadWithFallback, int] | None:
+        """See ChunkedTracker."""
+        found = self.network.halved(frames) if self.network else None
+        return found and (replace(self, network=found[0]), found[1])
+
     def propose(self, video: Video, sentences: Expressions) -> list[Ranking]:
         """See CandidateModel. The head's candidates are tracked already.
 

@@ -146,6 +146,10 @@ class CandidateModel(ABC):
             return len(words_read(sentence)) > MOST_WORDS
         return any(self.exceeds(key, sentence) for key in {"matcher", "detector"} & {*self.weights})
 
+    def is_prompt_cut(self, prompt: str) -> bool:
+        """Whether it reads only the beginning of a short expression."""
+        return self.is_cut(prompt)
+
     def exceeds(self, key: str, text: str) -> bool:
         """Whether a text has more tokens than the network of a key of `MOST_TOKENS` reads."""
         if len(text.encode()) + 3 <= MOST_TOKENS[key]:  # a token has a byte, but for the marks
