@@ -6,7 +6,8 @@ import pytest
 from dvc.repo import Repo
 from workflow.project import environment
 
-from losh.experiments.runs import COMMIT_BASELINE, RUN_BASELINE, RWLOCK, compare
+from losh.experiments.compare import COMMIT_BASELINE, RUN_BASELINE, compare
+from losh.experiments.runs import RWLOCK
 
 pytestmark = pytest.mark.integration
 

@@ -17,6 +17,7 @@ from losh.experiments import runs as experiments
 from losh.experiments.ablation.results import params_digest
 from losh.experiments.ablation.rows import SEED, plan
 from losh.experiments.ablation.show import show
+from losh.experiments.compare import compare
 from losh.experiments.runs import Experiment
 from losh.report.dataset import Workspace, dataset_section
 from losh.report.page import write_report
@@ -94,7 +95,7 @@ def test_compare_marks_the_rows_of_other_data(monkeypatch, capsys):
         same=({"seed": 1}, *metrics(0.6)),
         more=({}, *metrics(0.7, trained="9 expressions, zz")),
     )
-    experiments.compare()
+    compare()
     table, *notes = capsys.readouterr().out.strip().split("\n\n")
     marks = [(SAMPLES in row, TRAINING in row) for row in table.splitlines()[2:]]
     assert marks == [(True, False), *[(False, False)] * 5, *[(False, True)] * 2]

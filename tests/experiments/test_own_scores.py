@@ -15,6 +15,7 @@ from workflow.project import Project
 
 from losh.commands.summary import print_summary
 from losh.core.params.no_effect import unread_keys
+from losh.experiments import compare
 from losh.experiments import runs as experiments
 from losh.experiments.report import write_comparison
 from losh.report.provenance import Provenance
@@ -80,7 +81,7 @@ def compared(monkeypatch, capsys):
         here = entry("workspace", lambda name: Path(name).read_text())
         head = entry("HEAD", lambda name: experiments.git(Path(), "show", f"HEAD:{name}"))
         monkeypatch.setattr(experiments, "dvc", lambda *_: json.dumps([here, head]))
-        experiments.compare()
+        compare.compare()
         table, *notes = capsys.readouterr().out.strip().split("\n\n")
         return table.splitlines()[2], "\n".join(notes)
 
@@ -248,7 +249,7 @@ def test_the_shares_of_right_choices_are_shown_and_paired(monkeypatch):
         )
         return experiments.read_table("\n".join([head, *rows]).encode())
 
-    monkeypatch.setattr(experiments, "sample_table", table)
+    monkeypatch.setattr(compare, "sample_table", table)
     both = [entry("main", 0.25), entry("idea", 0.75)]
-    assert "0.750" in experiments._experiment_table(both, 120)
-    assert [*experiments._differences(both)][-1][3:] == ["right:same +0.500", "(+0.000, +1.000)"]
+    assert "0.750" in compare._experiment_table(both, 120)
+    assert [*compare._differences(both)][-1][3:] == ["right:same +0.500", "(+0.000, +1.000)"]

@@ -192,7 +192,7 @@ def compare(
 ) -> None:
     """Show the experiments: what each changed, and its scores."""
     require_repository("losh compare")
-    from losh.experiments.runs import compare as run
+    from losh.experiments.compare import compare as run
 
     run(everything)
 

@@ -17,7 +17,7 @@ from losh.core.recipes import RECIPES, SHIPPED_RECIPE, use_recipe
 from losh.core.runtime.files import atomic_write, sha256_of, write_json
 from losh.core.runtime.layout import ROOT, SOURCE
 from losh.errors import UserError, some_of
-from losh.experiments.runs import COMMIT_BASELINE
+from losh.experiments.compare import COMMIT_BASELINE
 
 RESERVED = (".dvc", "dvc.lock", "scratch", SOURCE)
 """Not written, but DVC or the stages would take them for the project's."""

@@ -9,7 +9,7 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import lru_cache, partial
 from itertools import accumulate, islice
-from typing import Self
+from typing import Self, cast
 
 import numpy as np
 import torch
@@ -172,9 +172,8 @@ class WholeVideoTracker:
         """
 
         def encode(images: Sequence[np.ndarray], span: slice) -> tuple[Clips, VideoFeats]:
-            cached: tuple[Tensor, ...] = ()
-            if isinstance(video, StoredVideo) and (store := self.cache_of(video)):
-                cached = store.window(video.name, video.indices[span])
+            store, stored = self.cache_of(video), cast(StoredVideo, video)
+            cached = store.window(stored.name, stored.indices[span]) if store else ()
             return self._encode(np.stack(images), cached)
 
         input_size = self.predictor.input_size
