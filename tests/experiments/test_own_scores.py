@@ -239,17 +239,17 @@ def test_given_masks_are_never_shown_as_our_model(params, capsys):
 def test_the_shares_of_right_choices_are_shown_and_paired(monkeypatch):
     def entry(name, share):
         scores = {"pairs": {"mean_iou": 0.5, "sets.same_action.right_object": share}}
-        data = {"pairs": experiments.RunData.of({"samples": 4}, {})}
+        data = {"pairs": experiments.RunData.of({"samples": 8}, {})}
         return experiments.Experiment(name, "success", "main", {}, scores, name, "main", data)
 
     def table(_, rev):
         head = "video,expression_set,expression_id,frame,intersection,union,right_object"
         rows = (
-            f"v{i},same_action,0,0,1,2,{int(i < (1 if rev == 'main' else 3))}" for i in range(4)
+            f"v{i},same_action,0,0,1,2,{int(i < (2 if rev == 'main' else 6))}" for i in range(8)
         )
         return experiments.read_table("\n".join([head, *rows]).encode())
 
     monkeypatch.setattr(compare, "sample_table", table)
     both = [entry("main", 0.25), entry("idea", 0.75)]
     assert "0.750" in compare._experiment_table(both, 120)
-    assert [*compare._differences(both)][-1][3:] == ["right:same +0.500", "(+0.000, +1.000)"]
+    assert [*compare._differences(both)][-1][3:] == ["right:same +0.500", "(+0.125, +0.875)"]
