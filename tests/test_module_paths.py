@@ -99,7 +99,7 @@ def test_the_code_of_cached_features():
 def test_the_tables_of_change_tracking():
     exemptions = _checked_mentions()
     paths = {file for keys in exemptions.values() for files in keys.values() for file in files}
-    paths |= {*code.HARMLESS, code.READER}
+    paths |= {*code.NOT_DIGESTED, code.READER}
     paths |= {file for files in ONLY_REPORTING.values() for file in files}
     paths |= {one[len("src/losh/") :] for one in loaded_files._NEVER_WATCHED if "src/" in one}
     assert not [path for path in paths if not any(PACKAGE.glob(path))]

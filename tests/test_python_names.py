@@ -105,7 +105,7 @@ def test_the_manual_marks_other_names_as_internal(page):
         "call `losh.core.tables`",
         "see `src/losh/core/reuse/`",
         "see `reuse/code.py`",
-        "edit `HARMLESS`",
+        "edit `NOT_DIGESTED`",
     ],
 )
 def test_each_way_to_name_inner_code_is_found(line):

@@ -10,7 +10,7 @@ import pytest
 import torch
 
 from losh.bases.released.convert import read_released
-from losh.core.runtime.files import load_tensors
+from losh.core.runtime.tensor_files import load_tensors
 from losh.data.flow.raft import load_network
 from losh.errors import UserError
 from losh.networks.backbones.weights import read_weights

@@ -24,7 +24,8 @@ from losh.core.configuration import check_params, parse_yaml, read_yaml
 from losh.core.params import Params
 from losh.core.reuse.cache_key import cache_key
 from losh.core.reuse.code import TOOL
-from losh.core.runtime.files import atomic_write, fingerprint
+from losh.core.runtime.files import atomic_write
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import SCRATCH
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.experiments.ablation.rows import SWITCHES

@@ -20,7 +20,8 @@ from PIL import Image
 
 from losh.core.media.stores import FlowStore, FrameStore
 from losh.core.params import Params
-from losh.core.runtime.files import quoted, sha256_of, write_json
+from losh.core.runtime.files import quoted, write_json
+from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import keep_freed_memory
 from losh.data.clips.pairing import source_of

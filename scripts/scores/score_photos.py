@@ -20,7 +20,8 @@ import numpy as np
 import losh
 from losh.core.media.masks import Box, box_iou, box_of, encode
 from losh.core.media.pictures import read_image
-from losh.core.runtime.files import content_digest, fingerprint, read_json, write_json
+from losh.core.runtime.files import read_json, write_json
+from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.layout import PACKAGE, SCRATCH
 from losh.core.runtime.machine import keep_freed_memory
 from losh.core.runtime.progress import Progress

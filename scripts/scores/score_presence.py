@@ -16,7 +16,8 @@ from score_photos import run_of
 
 import losh
 from losh.core.media.pictures import read_image
-from losh.core.runtime.files import atomic_write, content_digest, fingerprint, read_json, write_json
+from losh.core.runtime.files import atomic_write, read_json, write_json
+from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import keep_freed_memory
 from losh.core.runtime.progress import Progress

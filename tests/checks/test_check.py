@@ -15,7 +15,7 @@ from losh.checks.models import loaded_models
 from losh.checks.named_files import STAGES
 from losh.core.configuration import check_params
 from losh.core.params.zero_shot_models import MODELS
-from losh.core.runtime.files import content_digest
+from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.hub import cached_model, fetch_model
 from losh.core.runtime.machine import worker_count
 from losh.errors import UserError

@@ -10,7 +10,8 @@ from fixtures.tiny_training import TINY_FRAMES, shipped, tiny_params
 
 from losh.commands.upgrade import upgrade
 from losh.core.params import PublishedParams
-from losh.core.runtime.files import sha256_of, write_json
+from losh.core.runtime.files import write_json
+from losh.core.runtime.hashes import sha256_of
 from losh.data.clips.samples import read_expressions
 from losh.data.download import download
 from losh.data.frames import extract_frames

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from losh.core.dotted import flat
-from losh.core.runtime.files import fingerprint
+from losh.core.runtime.hashes import fingerprint
 from losh.report.control import params_digest, recorded_control
 
 PARAMS = "model: {{base: mttr, short_stream: true}}\ntrain:\n  weight_decay: {}  # or 1e-3\n"

@@ -31,7 +31,8 @@ from losh.core.dotted import flat, value_at
 from losh.core.media import decoding
 from losh.core.reuse.dvc_files import STAGES, stage_definitions, written_entry
 from losh.core.reuse.watching import OUTPUTS
-from losh.core.runtime.files import content_digest, fingerprint, link
+from losh.core.runtime.files import link
+from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.data.datasets.published.jhmdb_sentences import part_of
 from losh.data.download import validate
 from losh.data.flow import raft

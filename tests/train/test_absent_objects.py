@@ -15,7 +15,7 @@ import losh
 from losh.commands.upgrade_data import upgrade_data
 from losh.core.configuration import check_params
 from losh.core.params import FolderParams
-from losh.core.runtime.files import sha256_of
+from losh.core.runtime.hashes import sha256_of
 from losh.data.train_data import artefact_files, describe_train_data
 from losh.train.run_folder import planned_run
 from losh.train.saved_runs import STATE, Run

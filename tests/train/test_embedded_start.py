@@ -12,7 +12,7 @@ from safetensors.torch import load_file
 from losh.core.configuration import check_params, parse_yaml
 from losh.core.params import EMBEDDED_START
 from losh.core.params.start import EMBEDDED_RECIPES, Start
-from losh.core.runtime.files import sha256_of
+from losh.core.runtime.hashes import sha256_of
 from losh.data.moving_shapes.generate import clip_seed
 from losh.experiments.ablation.results import params_digest
 from losh.experiments.ablation.rows import plan

@@ -9,7 +9,8 @@ from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import tiny_params
 
 from losh.core.reuse.cache_key import cache_key
-from losh.core.runtime.files import fingerprint, write_json
+from losh.core.runtime.files import write_json
+from losh.core.runtime.hashes import fingerprint
 from losh.train.run_folder import run_inputs
 from losh.train.saved_runs import Run
 from losh.train.trainer import Trainer

@@ -21,7 +21,8 @@ from losh.checks.check import check_inputs
 from losh.core.params import Params
 from losh.core.params.start import EMBEDDED_START, Start
 from losh.core.reuse.cache_key import cache_key
-from losh.core.runtime.files import fingerprint, write_json
+from losh.core.runtime.files import write_json
+from losh.core.runtime.hashes import fingerprint
 from losh.errors import UserError
 from losh.networks.losh.checkpoint import build_model
 from losh.networks.losh.text_encoder import EMBEDDED

@@ -16,7 +16,7 @@ from fixtures.tiny_training import constant_flow, prepare_dataset, store_dataset
 import losh
 from losh.core.configuration import check_params
 from losh.core.params import FolderParams
-from losh.core.runtime.files import folder_files, sha256_of
+from losh.core.runtime.hashes import folder_files, sha256_of
 from losh.data.train_data import describe_train_data
 from losh.networks.pretrained.frozen.text import TextTower
 from losh.train.features.compute import compute_features

@@ -18,7 +18,7 @@ from omegaconf import OmegaConf
 from test_continuation import run
 from torch import nn
 
-from losh.core.runtime.files import load_tensors
+from losh.core.runtime.tensor_files import load_tensors
 from losh.networks.losh.contract import RVOSPipeline
 from losh.networks.losh.own_encoders import OwnBackbone
 from losh.train.criterion import Criterion

@@ -12,7 +12,7 @@ from fixtures.tiny_training import TINY_SHAPES, tiny_raw
 from project import clone, environment
 from safetensors.numpy import save
 
-from losh.core.runtime.files import folder_files, sha256_of
+from losh.core.runtime.hashes import folder_files, sha256_of
 
 CLEAN_RUN = Path(__file__).with_name("clean_run.py")
 LISTED = "src/losh/networks/losh"

@@ -13,7 +13,7 @@ from fixtures.tiny_training import shipped
 from losh.core.configuration import base_names
 from losh.core.params import Params
 from losh.core.reuse import cache_key, code
-from losh.core.runtime.files import fingerprint
+from losh.core.runtime.hashes import fingerprint
 
 ROOT = Path(__file__).parents[2]
 PIPELINE = yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"]
@@ -45,7 +45,7 @@ def test_a_stage_lists_the_digest_of_its_code_and_only_code_that_it_runs(name):
     assert f"data/code/{name}.json" in stage(name)["deps"]
     assert all((ROOT / dep).exists() for dep in watched.entry.deps if dep.startswith("src/"))
     imported = watched.digests(map(watched.name_of, watched.imports.found)) | watched.reporting()
-    exempt = {f"src/losh/{name}" for name in code.HARMLESS}  # imported, but in no digest
+    exempt = {f"src/losh/{name}" for name in code.NOT_DIGESTED}  # imported, but in no digest
     assert not watched.digests(watched.code_deps()).keys() - imported.keys() - exempt
 
 
@@ -55,7 +55,7 @@ def test_python_imports_nothing_else_than_a_stage_watches_or_the_harmless_files_
     found = json.loads(subprocess.check_output([fork_server.python(), "-c", IMPORTS, *scripts]))
     # All stages read the whole of params.yaml.
     shared = ("core/params/",)
-    shared += ("migrations/parameters.py", *code.HARMLESS)
+    shared += ("migrations/parameters.py", *code.NOT_DIGESTED)
     for script, files in found.items():
         names = {str(Path(f).relative_to(code.PACKAGE)) for f in files if code.has_code(Path(f))}
         unwatched = names - code.Imports().follow_stage(Path(script), [BASE]).in_package()

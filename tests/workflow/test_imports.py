@@ -14,7 +14,7 @@ from safetensors.numpy import save_file
 
 from losh.checks import check
 from losh.core.reuse import cache_key, code
-from losh.core.runtime.files import fingerprint
+from losh.core.runtime.hashes import fingerprint
 from losh.evaluate.evaluation import evaluate
 from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.header import FINE_TUNED

@@ -11,10 +11,10 @@ from losh.core.configuration import check_params
 from losh.core.reuse.cache_key import StageCode
 from losh.core.reuse.code import TOOL
 from losh.core.runtime.distributed import Processes
-from losh.core.runtime.files import load_tensors
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.precision import pick_precision
 from losh.core.runtime.tagger import fetch_tagger
+from losh.core.runtime.tensor_files import load_tensors
 from losh.core.stage.startup import tune_process
 from losh.data.sampling import draw
 from losh.networks.losh.checkpoint import pipeline_class

@@ -29,7 +29,7 @@ from losh.core.params import Params, Section
 from losh.core.recipes import merge, read_recipe
 from losh.core.reuse import dvc_files
 from losh.core.reuse.code import Imports
-from losh.core.runtime import files
+from losh.core.runtime import hashes
 from losh.core.stage import entry
 from losh.data.flow import compute as flow
 from losh.errors import UserError
@@ -207,7 +207,7 @@ class NewItem(BaseException):
 
 def items_named(name, params, known=None):
     """Run a stage; return the fingerprints that name its work. Stop at one that is not `known`."""
-    real, named = files.fingerprint, set()
+    real, named = hashes.fingerprint, set()
 
     def fingerprint(*parts):
         named.add(mark := real(*parts))

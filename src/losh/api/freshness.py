@@ -12,7 +12,8 @@ from losh.core.dotted import ABSENT, edits, value_at
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.no_effect import unread_keys
 from losh.core.reuse.dvc_files import locked_outs, locked_params, locked_stages, md5_of
-from losh.core.runtime.files import read_json, sha256_of
+from losh.core.runtime.files import read_json
+from losh.core.runtime.hashes import sha256_of
 from losh.data.download.versions import SEEN, version_of
 from losh.data.train_data import TrainingPart, artefact_files
 from losh.errors import UserError

@@ -13,7 +13,8 @@ from losh.core.params import Params
 from losh.core.params.flow import FLOW_CHECKPOINTS
 from losh.core.reuse.cache_key import LIBRARIES, StageCode, library_versions
 from losh.core.reuse.items import keep_note, read_item
-from losh.core.runtime.files import fingerprint, resolve_in_repo
+from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import SCRATCH
 from losh.core.stage.recovery_hints import uncommitted_values
 from losh.errors import UserError

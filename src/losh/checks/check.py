@@ -41,13 +41,9 @@ from losh.core.reuse.dvc_files import missing_params, project_params
 from losh.core.reuse.outdated import outdated_makers
 from losh.core.reuse.run_cache import enter_equal_runs
 from losh.core.reuse.watching import NAMED_FILES, OUTPUTS
-from losh.core.runtime.files import (
-    fingerprint,
-    project_folder,
-    read_json,
-    write_json,
-)
+from losh.core.runtime.files import project_folder, read_json, write_json
 from losh.core.runtime.git import require_tracked
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.hub import PREFIX, fetch_model, model_identity
 from losh.core.runtime.locks import prune
 from losh.core.runtime.machine import check_device, check_numbers, opencv_problem

@@ -12,10 +12,8 @@ from losh.checks.models import (
 )
 from losh.core.params import Params
 from losh.core.recipes import recipe_files
-from losh.core.runtime.files import (
-    content_digest,
-    resolve_in_repo,
-)
+from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.hashes import content_digest
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
 

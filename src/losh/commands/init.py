@@ -14,7 +14,8 @@ from losh.commands.merging import merged
 from losh.commands.project import RECORD, digests, output_paths, project_files, read_record
 from losh.core.configuration import parse_yaml
 from losh.core.recipes import RECIPES, SHIPPED_RECIPE, use_recipe
-from losh.core.runtime.files import atomic_write, sha256_of, write_json
+from losh.core.runtime.files import atomic_write, write_json
+from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.layout import ROOT, SOURCE
 from losh.errors import UserError, some_of
 from losh.experiments.compare import COMMIT_BASELINE

@@ -8,8 +8,9 @@ from pathlib import Path
 from losh.core.configuration import load_params, read_text
 from losh.core.dataset_traits import traits_of
 from losh.core.params import Params
-from losh.core.runtime.files import read_json, sha256_of, write_json
+from losh.core.runtime.files import read_json, write_json
 from losh.core.runtime.git import git
+from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.layout import DATA_METRICS, SCRATCH
 from losh.data.datasets.sources import MISSING
 from losh.data.download.prepare import missing_videos

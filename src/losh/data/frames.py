@@ -19,15 +19,8 @@ from losh.core.media.windows import window_around
 from losh.core.params import FramesParams
 from losh.core.reuse.store import prune_items, shared_items
 from losh.core.reuse.video_cache import VideoCache, gather_output, note_settings, settings_mark
-from losh.core.runtime.files import (
-    add_to_zip,
-    atomic_write,
-    fingerprint,
-    quoted,
-    read_json,
-    sha256_of,
-    write_json,
-)
+from losh.core.runtime.files import add_to_zip, atomic_write, quoted, read_json, write_json
+from losh.core.runtime.hashes import fingerprint, sha256_of
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.parallel import WorkerRequirements
 from losh.data.datasets.reader import UNNAMED, DatasetReader, Video

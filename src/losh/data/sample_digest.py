@@ -9,7 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.media.stores import FrameStore
-from losh.core.runtime.files import fingerprint, write_json
+from losh.core.runtime.files import write_json
+from losh.core.runtime.hashes import fingerprint
 from losh.data.clips.samples import read_expressions
 
 LEFT_OUT = "left_out.json"

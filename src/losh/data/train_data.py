@@ -11,7 +11,8 @@ from safetensors import SafetensorError, safe_open
 
 from losh.core.dataset_traits import traits_of
 from losh.core.reuse.added_files import INDEXED, added_digests
-from losh.core.runtime.files import fingerprint, read_json, sha256_of, write_json
+from losh.core.runtime.files import read_json, write_json
+from losh.core.runtime.hashes import fingerprint, sha256_of
 from losh.data.clips.samples import fold_text, protocol_of, read_expressions
 from losh.data.validation import VALID
 from losh.errors import UserError, first_line

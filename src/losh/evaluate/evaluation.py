@@ -15,7 +15,7 @@ from losh.core.params import EvaluateParams, Params, ZeroShotParams
 from losh.core.reuse.cache_key import say_reused
 from losh.core.runtime.distributed import require_shared_folder, stop
 from losh.core.runtime.distributed import start as start_processes
-from losh.core.runtime.files import fingerprint
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.precision import tf32_products

@@ -12,7 +12,8 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
 from losh.core.reuse.cache_key import cache_key
 from losh.core.reuse.code import TOOL
-from losh.core.runtime.files import content_digest, fingerprint, quoted
+from losh.core.runtime.files import quoted
+from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.networks.pretrained.frozen.store import FeatureStore
 
 OF_SCORES = {"trivial", "pictures", "write_masks"}

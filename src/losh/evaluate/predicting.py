@@ -20,7 +20,7 @@ from losh.core.media.masks import Rle, encode_mask
 from losh.core.media.patches import encode_labels
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import Size, StoredVideo
-from losh.core.runtime.files import fingerprint
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.stopwatch import Stopwatch
 from losh.data.clips.samples import Sample, build_samples
 from losh.errors import UserError

@@ -8,7 +8,8 @@ import pandas as pd
 
 from losh.core.params import ZeroShotParams
 from losh.core.params.zero_shot_models import MODELS
-from losh.core.runtime.files import content_digest, resolve_in_repo
+from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.hub import PREFIX, model_identity, snapshot
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.precision import pick_precision

@@ -11,7 +11,8 @@ from typing import Any
 from losh.core.reuse.items import read_item, row_of, write_item
 from losh.core.reuse.store import shared_items
 from losh.core.runtime.distributed import Processes, require_shared_folder
-from losh.core.runtime.files import add_to_zip, atomic_write, fingerprint, resolve_in_repo
+from losh.core.runtime.files import add_to_zip, atomic_write, resolve_in_repo
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.locks import keep_newest, prune
 
 KEPT, KEPT_BYTES = 100, 2e9

@@ -11,7 +11,7 @@ from typing import Any
 import pandas as pd
 
 from losh.core.media.masks import decode
-from losh.core.runtime.files import fingerprint
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import Sample
 from losh.errors import NotFinite, UserError

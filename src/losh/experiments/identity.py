@@ -15,8 +15,8 @@ from losh.core.dotted import flat, with_values
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.no_effect import unread_keys
 from losh.core.reuse.ast_digest import code_digest
-from losh.core.runtime.files import content_digest, fingerprint
 from losh.core.runtime.git import git
+from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.layout import PACKAGE, SOURCE
 from losh.errors import UserError
 from losh.report.control import BASE, RULE, params_digest

@@ -17,7 +17,7 @@ from torch import Tensor
 
 from losh.core.media.videos import F, Size, StoredVideo, Video
 from losh.core.media.windows import chunks
-from losh.core.runtime.files import read_ahead
+from losh.core.runtime.prefetch import read_ahead
 from losh.core.runtime.progress import Progress
 from losh.data.clips.batches import pad_frames
 from losh.errors import UserError

@@ -11,7 +11,7 @@ from typing import Any
 from losh.core.configuration import base_names, parse_yaml
 from losh.core.dotted import flat
 from losh.core.params.training import usual_text_rate
-from losh.core.runtime.files import fingerprint
+from losh.core.runtime.hashes import fingerprint
 from losh.migrations.results import AS_BEFORE, as_yaml_1_1
 from losh.report.comparability import RunData, caveat_among
 

@@ -11,7 +11,8 @@ from losh.core.dotted import edits, value_at
 from losh.core.params import TrainParams
 from losh.core.reuse.dvc_files import locked_params, locked_stages, project_params
 from losh.core.reuse.watching import RESUME
-from losh.core.runtime.files import UNREADABLE, link, load_tensors
+from losh.core.runtime.files import link
+from losh.core.runtime.tensor_files import UNREADABLE, load_tensors
 from losh.errors import UserError, some_of
 from losh.networks.backbones.weights import few_of
 from losh.train.saved_runs import (

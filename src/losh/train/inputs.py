@@ -12,13 +12,9 @@ from safetensors.torch import save_file
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
-from losh.core.runtime.files import (
-    atomic_write,
-    link,
-    load_tensors,
-    sha256_of,
-    write_json,
-)
+from losh.core.runtime.files import atomic_write, link, write_json
+from losh.core.runtime.hashes import sha256_of
+from losh.core.runtime.tensor_files import load_tensors
 from losh.data.clips.samples import Sample, build_samples, protocol_of, read_expressions
 from losh.data.train_data import TrainingPart
 from losh.data.validation import VALID, held_out_videos, share_of

@@ -23,10 +23,11 @@ from tqdm import tqdm
 from losh.bases.task import TrainingTask
 from losh.core.params import TrainParams
 from losh.core.runtime.distributed import Processes, read_later
-from losh.core.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of
+from losh.core.runtime.files import atomic_write
 from losh.core.runtime.machine import seconds
 from losh.core.runtime.precision import flushed_denormals, pick_precision
 from losh.core.runtime.stopping import SIGNALS, StopRequest
+from losh.core.runtime.tensor_files import UNREADABLE, load_tensors, reason_of
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import GlobalBatches, load_batches
 from losh.data.clips.dataset import ClipRequest, readable

@@ -20,7 +20,8 @@ from losh.core.configuration import base_names
 from losh.core.reuse import code, loaded_files
 from losh.core.reuse.cache_key import StageCode, cache_key
 from losh.core.reuse.watching import NAMED_FILES
-from losh.core.runtime.files import content_digest, write_json
+from losh.core.runtime.files import write_json
+from losh.core.runtime.hashes import content_digest
 from losh.core.stage.entry import running_stage
 
 KEEPING = [

@@ -19,7 +19,8 @@ from losh.core.params import Params
 from losh.core.reuse import code, digests, loaded_files, watching
 from losh.core.reuse.cache_key import StageCode, cache_key
 from losh.core.reuse.dvc_files import STAGES, written_entry
-from losh.core.runtime.files import load_tensors, write_json
+from losh.core.runtime.files import write_json
+from losh.core.runtime.tensor_files import load_tensors
 from losh.core.stage.entry import running_stage
 from losh.data.flow import compute, opencv
 from losh.data.flow.method import FlowMethod
@@ -46,8 +47,8 @@ def left_out():
     page = (ROOT / "docs/reference/reuse.md").read_text()
     table = page.split("| not noticed |")[1].split("\n\n")[0]
     named = {name for row in table.splitlines() for name in re.findall("`(.+?)`", row)}
-    if "HARMLESS" in named:
-        named |= {f"src/losh/{name}" for name in code.HARMLESS}
+    if "NOT_DIGESTED" in named:
+        named |= {f"src/losh/{name}" for name in code.NOT_DIGESTED}
     with pytest.MonkeyPatch.context() as patch:  # not this machine's folders
         patch.setattr("os.environ", {"LOSH_MINE": "data/sources"})
         patch.setattr(watching, "NAMED_FILES", Path("missing"))

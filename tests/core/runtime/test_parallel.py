@@ -11,8 +11,8 @@ import pytest
 from core.runtime.items_of_workers import end_at_once, visible_gpu, wait_for
 from fixtures.dataset_fixtures import one_line_error
 
-from losh.core.runtime.files import read_ahead
 from losh.core.runtime.parallel import WorkerRequirements, map_items
+from losh.core.runtime.prefetch import read_ahead
 
 
 def test_reading_ahead_keeps_order_raises_errors_and_ends_its_thread():
@@ -81,7 +81,7 @@ def test_workers_end_with_a_killed_parent(tmp_path: Path):
 AFTER_THE_MAIN_THREAD = """
 import os, threading
 from losh.core.media import videos
-from losh.core.runtime import files, parallel
+from losh.core.runtime import parallel, prefetch
 
 def work():
     begun = videos.read_ahead(iter(range(9)), 2)
@@ -90,7 +90,7 @@ def work():
     threading.main_thread().join()
     os.environ["LOSH_WORKERS"] = "2"
     with parallel.map_items(abs, range(9), parallel.WorkerRequirements(1)) as mapped:
-        print(first + [*begun] == [*files.read_ahead(range(9), 2)] == [*mapped] == [*range(9)])
+        print(first + [*begun] == [*prefetch.read_ahead(range(9), 2)] == [*mapped] == [*range(9)])
 
 has_begun = threading.Event()
 threading.Thread(target=work).start()

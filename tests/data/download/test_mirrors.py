@@ -18,7 +18,7 @@ from losh.core.configuration import check_params
 from losh.core.media.decoding import image_size
 from losh.core.media.pictures import read_image
 from losh.core.params import PairsParams, PublishedParams
-from losh.core.runtime.files import content_digest
+from losh.core.runtime.hashes import content_digest
 from losh.data.datasets.published.jhmdb_sentences import Reader
 from losh.data.datasets.sources import downloaded_videos, open_reader
 from losh.data.download import download

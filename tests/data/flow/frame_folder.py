@@ -6,7 +6,8 @@ from pathlib import Path
 import cv2
 import numpy as np
 
-from losh.core.runtime.files import add_to_zip, quoted, sha256_of, write_json
+from losh.core.runtime.files import add_to_zip, quoted, write_json
+from losh.core.runtime.hashes import sha256_of
 
 HEIGHT, WIDTH = 64, 80
 

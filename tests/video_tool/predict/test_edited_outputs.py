@@ -14,7 +14,7 @@ from PIL import Image, PngImagePlugin
 from video_tool.predict.made_clips import picture, write_clip
 from video_tool.predict.test_batch import SIZE, dataset_masks
 
-from losh.core.runtime.files import content_digest
+from losh.core.runtime.hashes import content_digest
 from losh.errors import UserError
 from losh.video_tool.commands.flow import show_flow
 

@@ -21,14 +21,11 @@ from losh.bases.released.sizes import PUBLISHED_SIDES, SIDES, TRAINED_ON, sides_
 from losh.core.params import Params
 from losh.core.params.start import Start
 from losh.core.reuse.ast_digest import code_digest
-from losh.core.runtime.files import (
-    UNREADABLE,
-    atomic_write,
-    reason_of,
-    sha256_of,
-)
+from losh.core.runtime.files import atomic_write
+from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.manifests import OVERWRITE
 from losh.core.runtime.state_dicts import CONVERSION, largest_parts, read_checkpoint, state_dict_in
+from losh.core.runtime.tensor_files import UNREADABLE, reason_of
 from losh.errors import UserError, some_of
 from losh.networks.backbones.video_swin import WindowAttention, relative_position_index
 from losh.networks.backbones.weights import few_of, misfits

@@ -8,7 +8,7 @@ from typing import Any, Protocol, TypeVar
 import numpy as np
 
 from losh.core.media.stores import FrameStore
-from losh.core.runtime import files
+from losh.core.runtime import prefetch
 
 Size = tuple[int, int]
 """Height and width in pixels."""
@@ -64,7 +64,7 @@ def read_ahead(frames: Iterator[F], most: int) -> Generator[F]:
     A caller that wants only the first frame starts no thread.
     """
     yield from islice(frames, 1)
-    yield from files.read_ahead(frames, most, wait=False)  # the garbage collector may be in it
+    yield from prefetch.read_ahead(frames, most, wait=False)  # the garbage collector may be in it
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from losh.core.reuse.digests import SETTLED
 from losh.core.reuse.items import keep_note, read_item
-from losh.core.runtime.files import content_digest, folder_files
+from losh.core.runtime.hashes import content_digest, folder_files
 from losh.core.runtime.layout import user_cache
 from losh.core.runtime.unrecorded import unrecorded
 

@@ -25,7 +25,7 @@ from losh.core.dotted import ABSENT, value_at
 from losh.core.reuse.added_files import added_digests
 from losh.core.reuse.ast_digest import code_digest
 from losh.core.reuse.code import (
-    HARMLESS,
+    NOT_DIGESTED,
     TOOL,
     Imports,
     has_code,
@@ -45,7 +45,8 @@ from losh.core.reuse.dvc_files import (
 from losh.core.reuse.exemptions import new_readers
 from losh.core.reuse.loaded_files import MISSING, NO_INPUT, read_record
 from losh.core.runtime import layout
-from losh.core.runtime.files import fingerprint, read_json, resolve_in_repo, write_json
+from losh.core.runtime.files import read_json, resolve_in_repo, write_json
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import PACKAGE, SCRATCH, SOURCE
 from losh.core.runtime.machine import is_restarted, whole_number
 from losh.core.runtime.unrecorded import unrecorded
@@ -284,7 +285,10 @@ class StageCode:
         """Whether a file of a listed package is no module, or one whose import is not tracked."""
         if not name.endswith(".py") or NO_INPUT.search(name):
             return True
-        return name.removeprefix(f"{SOURCE}/") in (*HARMLESS, *ONLY_REPORTING.get(self.stage, ()))
+        return name.removeprefix(f"{SOURCE}/") in (
+            *NOT_DIGESTED,
+            *ONLY_REPORTING.get(self.stage, ()),
+        )
 
     def _recorded(self) -> Iterator[tuple[str, str, str]]:
         """Yield each file and folder that the stage read, with its first and present digest."""

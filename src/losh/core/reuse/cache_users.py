@@ -12,8 +12,9 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.reuse.dvc_files import dvc_cache, locked_outs, locked_stages, project_params
-from losh.core.runtime.files import fingerprint, project_folder, quoted, write_json
+from losh.core.runtime.files import project_folder, quoted, write_json
 from losh.core.runtime.git import git
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import PARAMS
 from losh.errors import UserError
 

@@ -24,7 +24,7 @@ from losh.core.runtime.plugin import MANIFEST, TOOL_FOLDER, plugin
 _SCHEMA = ("core/configuration.py", "core/params/__init__.py", "core/params/section.py")
 """They gather all sections. The data stages get only checked values from them, and must not depend
 on every section; for the stages `OF_A_BASE` their code counts."""
-HARMLESS = {
+NOT_DIGESTED = {
     *(f"core/reuse/{name}" for name in os.listdir(dirname(__file__))),
     *(f"core/runtime/{name}.py" for name in ("git", "locks", "plugin", "progress", "timing")),
     *("core/runtime/limits.py", "core/runtime/user_files.py", "core/stage/recovery_hints.py"),
@@ -113,20 +113,20 @@ class Imports:
         while waiting:
             file, wanted = waiting.pop()
             name = file.removeprefix(self._package)
-            is_harmless = name in HARMLESS
-            if (step := (file, wanted if is_harmless else "")) in seen:
+            is_left_out = name in NOT_DIGESTED
+            if (step := (file, wanted if is_left_out else "")) in seen:
                 continue
             seen.add(step)
             if name.startswith(self._without):
                 continue
             for module, member, alias in self._summary(file).imports:
-                if not is_harmless or alias == wanted:
+                if not is_left_out or alias == wanted:
                     waiting += [(one, member) for one in self._imported_by(file, module, member)]
             if name == READER:
                 folders = Path(file).parent, Path(file).with_name("published")
                 readers = (one for folder in folders for one in folder.glob("*.py"))
                 waiting += [(str(one), "") for one in readers if one.stem.isidentifier()]
-            if not is_harmless and has_code(Path(file)):
+            if not is_left_out and has_code(Path(file)):
                 self.found.update([file], self._data_of(file))
         return self
 

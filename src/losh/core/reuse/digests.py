@@ -10,13 +10,8 @@ from functools import cache
 from pathlib import Path
 
 from losh.core.reuse.items import keep_note, read_item
-from losh.core.runtime.files import (
-    LITTER,
-    fingerprint,
-    project_folder,
-    resolve_in_repo,
-    sha256_of,
-)
+from losh.core.runtime.files import LITTER, project_folder, resolve_in_repo
+from losh.core.runtime.hashes import fingerprint, sha256_of
 from losh.core.runtime.layout import SCRATCH
 
 SETTLED = 2 * 10**9

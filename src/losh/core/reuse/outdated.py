@@ -9,7 +9,8 @@ from typing import Any
 from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, held
 from losh.core.reuse.dvc_files import STAGES, locked_outs, locked_stages, project_params
 from losh.core.reuse.loaded_files import forgetting
-from losh.core.runtime.files import fingerprint, read_json
+from losh.core.runtime.files import read_json
+from losh.core.runtime.hashes import fingerprint
 from losh.core.stage.recovery_hints import PERSISTENT
 
 

@@ -11,7 +11,8 @@ from losh.core.params import Section
 from losh.core.reuse.cache_key import cache_key, changed_files, say_reused
 from losh.core.reuse.items import read_item, write_item
 from losh.core.reuse.store import note_output
-from losh.core.runtime.files import copy_file, link, project_folder, quoted, sha256_of
+from losh.core.runtime.files import copy_file, link, project_folder, quoted
+from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.locks import prune
 from losh.core.runtime.parallel import WorkerRequirements, map_parts
 from losh.core.runtime.progress import Progress

@@ -17,7 +17,7 @@ from losh.core.reuse import loaded_files
 from losh.core.reuse.added_files import INDEXED
 from losh.core.reuse.cache_key import CODE_DIGESTS, CacheKey, StageCode, cache_key, changed_files
 from losh.core.reuse.cache_users import note_experiment
-from losh.core.reuse.code import HARMLESS, OF_A_BASE
+from losh.core.reuse.code import NOT_DIGESTED, OF_A_BASE
 from losh.core.reuse.dvc_files import (
     STAGES,
     cached_file,
@@ -148,7 +148,7 @@ def _no_inputs(stage: str, values: dict[str, Any]) -> list[str]:
         *(path.format(name) for name in trained_on for path in _IN_TRAIN_DATA),
         *(["metrics/live", "metrics/train"] if stage == "train" else []),  # DVCLive lists its own
         CODE_DIGESTS,
-        *(f"{SOURCE}/{name}" for name in HARMLESS),
+        *(f"{SOURCE}/{name}" for name in NOT_DIGESTED),
         *(str(SCRATCH), str(PARAMS), "dvc.yaml", "dvc.lock", ".dvcignore", ".gitignore"),
         *(sys.prefix, tempfile.gettempdir()),
         *(value for name, value in os.environ.items() if _TOOLS_FOLDERS.fullmatch(name)),

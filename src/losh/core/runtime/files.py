@@ -1,46 +1,29 @@
-"""Write files whole or not at all, digest them, and read them safely in any process."""
+"""Write files whole or not at all, and find and open them in any process or experiment."""
 
 import csv
 import hashlib
 import json
 import os
-import pickle
-import re
 import shutil
 import sys
 import tempfile
 import zipfile
-from collections import deque
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import lru_cache, partial
+from functools import lru_cache
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 from urllib.parse import quote
 
 from safetensors import SafetensorError
 
-from losh.core.runtime.unrecorded import unrecorded
 from losh.errors import UserError, full_disk_error
 
 ZIP_EPOCH = (1980, 1, 1, 0, 0, 0)
 """The earliest date of a zip entry: bytes must not depend on the clock."""
-UNREADABLE = (
-    OSError,
-    EOFError,
-    RuntimeError,
-    pickle.UnpicklingError,
-    ValueError,
-    KeyError,
-    SafetensorError,
-)
-"""Errors of `load_tensors` for a file that it cannot read."""
-NOT_TENSORS = "it is not a file of tensors and plain values"
 LITTER = ("Thumbs.db", "desktop.ini", "__MACOSX")
 """What Windows and macOS leave in a folder that was only looked at or packed."""
 File = TypeVar("File")
-Item = TypeVar("Item")
 
 
 @contextmanager
@@ -127,40 +110,6 @@ def add_to_zip(archive: zipfile.ZipFile, name: str, data: bytes) -> None:
     archive.writestr(info, data)
 
 
-def fingerprint(*parts: Any) -> str:
-    """Return 16 hex digits that change when any of the JSON-able parts changes."""
-    text = json.dumps(parts, sort_keys=True, default=str)
-    return hashlib.sha256(text.encode()).hexdigest()[:16]
-
-
-def sha256_of(path: Path) -> str:
-    """Hex SHA-256 of a file's contents."""
-    with unrecorded(), path.open("rb") as file:
-        return hashlib.file_digest(file, "sha256").hexdigest()
-
-
-def content_digest(path: Path, ignored: Sequence[str] = ()) -> str:
-    """Digest a file, or the names and contents of a folder's files: hex.
-
-    Hidden files, __pycache__ and files that match a pattern of `ignored` do not count.
-    """
-    if path.is_file():
-        return sha256_of(path)
-    digest = hashlib.sha256()
-    for name, file in folder_files(path):
-        if not any(map(file.match, ignored)):
-            digest.update(f"{name}\0{sha256_of(file)}\0".encode())
-    return digest.hexdigest()
-
-
-def folder_files(folder: Path) -> Iterator[tuple[str, Path]]:
-    """Yield the files below a folder in order, by name and path; no hidden ones or __pycache__."""
-    for file in sorted(folder.rglob("*")):
-        name = file.relative_to(folder)
-        if file.is_file() and not any(part.startswith((".", "__pycache__")) for part in name.parts):
-            yield name.as_posix(), file
-
-
 def quoted(video: str) -> str:
     """Return a video's id as a safe file name: `#`, `!`, spaces and `/` are percent-encoded.
 
@@ -225,38 +174,6 @@ def note_read(path: Path) -> None:
     sys.audit("open", os.fspath(path), "r", os.O_RDONLY)
 
 
-def load_tensors(path: Path, mmap: bool = False) -> Any:
-    """Load a .safetensors file, or a PyTorch file of tensors and plain values, on the CPU.
-
-    Raises:
-        one of UNREADABLE: give it to `reason_of`.
-    """
-    import torch  # takes seconds: stages without tensors do without
-    from safetensors.torch import load_file
-
-    note_read(path)
-    if path.suffix == ".safetensors":
-        return load_file(path)
-    mmap = mmap and zipfile.is_zipfile(path)  # files of PyTorch before 1.6 cannot be mapped
-    return torch.load(path, map_location="cpu", weights_only=True, mmap=mmap)
-
-
-def reason_of(error: Exception) -> str:
-    """Return in one line why `load_tensors` cannot read a file.
-
-    PyTorch's own message advises to load without weights_only, which runs any code in the file.
-    """
-    text = str(error)
-    if isinstance(error, pickle.UnpicklingError) or "weights_only" in text:
-        name = re.search(r"(?:GLOBAL|global:?|class) `?([\w.]+\.\w+)", text)
-        if name and "nsupported" in text:
-            return f"it holds more than tensors: {name[1]}"
-        return NOT_TENSORS
-    if isinstance(error, EOFError) or (isinstance(error, KeyError) and " " not in text):
-        return NOT_TENSORS
-    return (text.strip() or type(error).__name__).splitlines()[0].split(". ")[0].rstrip(".")
-
-
 class OpenFiles(Generic[File]):
     """Opens files when they are first read in a process, and keeps the last ones open.
 
@@ -276,32 +193,3 @@ class OpenFiles(Generic[File]):
 def _opened(files: OpenFiles[File], path: Path, process: int) -> File:
     note_read(path)
     return files.opener(path)
-
-
-def read_ahead(items: Iterable[Item], size: int, wait: bool = True) -> Generator[Item]:
-    """Yield the items in order while a thread makes up to `size` of them ready.
-
-    Errors of the items are raised here. Closing the generator ends the thread.
-
-    Args:
-        wait: whether closing waits for the item that is being made.
-    """
-    iterator, end = iter(items), object()
-    thread, is_refused = ThreadPoolExecutor(1, "read-ahead"), False
-
-    def ask() -> Callable[[], Any]:
-        nonlocal is_refused
-        if not is_refused:
-            try:
-                return thread.submit(next, iterator, end).result
-            except RuntimeError:  # a pool takes no work once the main thread has ended
-                is_refused = True
-        return partial(next, iterator, end)
-
-    try:
-        ready = deque(ask() for _ in range(size))
-        while (item := ready.popleft()()) is not end:
-            ready.append(ask())
-            yield item
-    finally:
-        thread.shutdown(wait, cancel_futures=True)

@@ -6,7 +6,8 @@ from contextlib import contextmanager, suppress
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from losh.core.runtime.files import content_digest, resolve_in_repo
+from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.progress import download_bar
 from losh.errors import UserError, first_line
 

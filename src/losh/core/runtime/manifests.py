@@ -8,7 +8,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from losh.core.runtime.files import LITTER, atomic_write, content_digest, sha256_of
+from losh.core.runtime.files import LITTER, atomic_write
+from losh.core.runtime.hashes import content_digest, sha256_of
 from losh.core.runtime.user_files import read_limited_json
 from losh.errors import UserError
 from losh.migrations import outputs as earlier

@@ -25,8 +25,8 @@ from typing import Any, TypeVar
 
 import cv2
 
-from losh.core.runtime.files import content_digest
 from losh.core.runtime.gpus import nvidia_driver
+from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.layout import PACKAGE, SCRATCH
 from losh.core.runtime.machine import (
     asked_device,

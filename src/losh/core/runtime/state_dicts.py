@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from losh.core.runtime.files import UNREADABLE, load_tensors
+from losh.core.runtime.tensor_files import UNREADABLE, load_tensors
 from losh.errors import UserError
 
 if TYPE_CHECKING:

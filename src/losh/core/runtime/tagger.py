@@ -14,7 +14,8 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from losh.core.runtime.files import resolve_in_repo, sha256_of
+from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.hub import explained
 from losh.core.runtime.progress import download_bar
 from losh.errors import UserError, first_line, friendly

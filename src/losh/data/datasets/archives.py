@@ -10,7 +10,8 @@ from functools import lru_cache
 from pathlib import Path
 
 from losh.core.reuse.items import keep_note, read_item
-from losh.core.runtime.files import fingerprint, resolve_in_repo
+from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.progress import Progress
 from losh.errors import UserError, first_line

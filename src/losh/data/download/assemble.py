@@ -15,7 +15,7 @@ from typing import Any
 
 from losh.core.dataset_traits import traits_of
 from losh.core.reuse.digests import remembered
-from losh.core.runtime.files import fingerprint
+from losh.core.runtime.hashes import fingerprint
 from losh.data.datasets.discovery import MARKS, Archive, Discovery, base_of, discover
 from losh.data.download.fetch import unpacked_in
 from losh.data.download.origins import origins

@@ -7,7 +7,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from losh.core.params import PublishedParams
-from losh.core.runtime.files import content_digest
+from losh.core.runtime.hashes import content_digest
 from losh.data.download.fetch import unpack
 from losh.errors import UserError
 

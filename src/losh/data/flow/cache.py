@@ -13,7 +13,8 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import FlowParams
 from losh.core.params.flow import is_checkpoint_name
 from losh.core.reuse.video_cache import VideoCache, note_settings, settings_mark
-from losh.core.runtime.files import fingerprint, quoted, resolve_in_repo, sha256_of
+from losh.core.runtime.files import quoted, resolve_in_repo
+from losh.core.runtime.hashes import fingerprint, sha256_of
 
 Pair = tuple[int, int]
 """(source, target): 0-based frame indices; the field is defined on the source's pixels."""

@@ -11,8 +11,10 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from losh.core.params.flow import is_checkpoint_name
-from losh.core.runtime.files import UNREADABLE, reason_of, resolve_in_repo, sha256_of
+from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.state_dicts import CONVERSION, read_checkpoint, state_dict_in
+from losh.core.runtime.tensor_files import UNREADABLE, reason_of
 from losh.errors import Settings, UserError
 
 if TYPE_CHECKING:

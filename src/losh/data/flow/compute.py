@@ -22,14 +22,11 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import FlowParams
 from losh.core.reuse.store import prune_items, shared_items
 from losh.core.reuse.video_cache import gather_output
-from losh.core.runtime.files import (
-    atomic_write,
-    read_ahead,
-    sha256_of,
-    write_json,
-)
+from losh.core.runtime.files import atomic_write, write_json
+from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.parallel import WorkerRequirements
+from losh.core.runtime.prefetch import read_ahead
 from losh.data.flow.cache import FlowCache, Pair, Task
 from losh.data.flow.method import FlowMethod
 from losh.data.flow.names import method_named, new_method

@@ -10,7 +10,7 @@ from pydantic import ValidationError
 
 from losh.core.dotted import flat, with_values
 from losh.core.params import ZeroShotParams
-from losh.core.runtime.files import fingerprint
+from losh.core.runtime.hashes import fingerprint
 from losh.experiments.identity import normalised
 
 ROW, MODEL = "pretrained", "losh_sam2"

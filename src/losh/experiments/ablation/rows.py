@@ -19,8 +19,8 @@ from losh.core.dotted import ABSENT, as_options, flat, value_at, with_values
 from losh.core.params import Params
 from losh.core.params.start import Start
 from losh.core.reuse.dvc_files import project_params
-from losh.core.runtime.files import fingerprint
 from losh.core.runtime.git import git, require_whole_history
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.plugin import has_tool
 from losh.errors import UserError
 from losh.experiments.ablation import pretrained

@@ -13,7 +13,7 @@ from losh.core.configuration import check_params, load_params, read_yaml
 from losh.core.params import DatasetParams, FolderParams, FramesParams, Params, ShortTextParams
 from losh.core.recipes import recipe_values
 from losh.core.reuse.cache_key import cache_key, may_reuse
-from losh.core.runtime.files import fingerprint
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import PARAMS, ROOT, SCRATCH, user_cache
 from losh.core.runtime.locks import keep_newest, locked
 from losh.data.datasets.sources import downloaded_videos, open_reader, variable_of

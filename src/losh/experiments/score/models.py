@@ -9,7 +9,7 @@ from losh.bases.released.sizes import is_as_released, sides_on
 from losh.core.params import Params
 from losh.core.params.start import Start, is_released
 from losh.core.params.zero_shot_models import MODELS
-from losh.core.runtime.files import fingerprint
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.hub import PREFIX, model_file
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError

@@ -15,8 +15,10 @@ from torchvision.models import ResNet50_Weights, ResNet101_Weights
 from torchvision.models.video import Swin3D_B_Weights, Swin3D_S_Weights, Swin3D_T_Weights
 
 from losh.core.params import BackboneParams
-from losh.core.runtime.files import UNREADABLE, reason_of, resolve_in_repo, sha256_of
+from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.state_dicts import CONVERSION, read_checkpoint, state_dict_in
+from losh.core.runtime.tensor_files import UNREADABLE, reason_of
 from losh.errors import UserError, some_of
 from losh.networks.backbones.backbone import RESNETS, UNUSABLE, Backbone, ResNet, TimmBackbone
 from losh.networks.backbones.frozen import FrozenBackbone

@@ -12,9 +12,11 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from losh.core.runtime.files import UNREADABLE, content_digest, reason_of, resolve_in_repo
+from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.hub import cached_model, complete_model, fetch_model, snapshot
 from losh.core.runtime.progress import say_waiting
+from losh.core.runtime.tensor_files import UNREADABLE, reason_of
 from losh.errors import UserError
 
 if TYPE_CHECKING:

@@ -25,13 +25,8 @@ from losh.core.reuse.cache_key import cache_key
 from losh.core.reuse.code import imported_code
 from losh.core.reuse.store import note_output, shared_items
 from losh.core.reuse.video_cache import VideoCache, gather_output
-from losh.core.runtime.files import (
-    atomic_write,
-    fingerprint,
-    resolve_in_repo,
-    sha256_of,
-    write_json,
-)
+from losh.core.runtime.files import atomic_write, resolve_in_repo, write_json
+from losh.core.runtime.hashes import fingerprint, sha256_of
 from losh.core.runtime.layout import PACKAGE, SCRATCH
 from losh.core.runtime.locks import keep_newest
 from losh.core.runtime.machine import pick_device

@@ -15,7 +15,8 @@ from safetensors import SafetensorError
 from safetensors.numpy import load_file
 
 from losh.core.media.masks import box_iou
-from losh.core.runtime.files import fingerprint, read_json
+from losh.core.runtime.files import read_json
+from losh.core.runtime.hashes import fingerprint
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.store import SCENES

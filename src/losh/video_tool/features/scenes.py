@@ -17,7 +17,8 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import Params
 from losh.core.reuse.items import read_item
 from losh.core.reuse.store import note_output
-from losh.core.runtime.files import atomic_write, fingerprint, read_json, sha256_of
+from losh.core.runtime.files import atomic_write, read_json
+from losh.core.runtime.hashes import fingerprint, sha256_of
 from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
 from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import read_expressions
@@ -134,8 +135,8 @@ def _digest(image: np.ndarray) -> str:
 
 def _captions(table: pd.DataFrame, embedder: Embedder, items: Path, name: str) -> dict[str, Path]:
     """Embed the captions of a table's sentences; return each one's item."""
-    said = {*table["text"], *table["short_text"]}
-    texts = sorted({*PROBES, *(one for text in said for one in captions_of(text))})
+    sentences = {*table["text"], *table["short_text"]}
+    texts = sorted({*PROBES, *(one for text in sentences for one in captions_of(text))})
     files = {text: items / f"{fingerprint(text)}.safetensors" for text in texts}
     missing = [task for task in files.items() if read_item(task[1]) is None]
     batches = [missing[start : start + BATCH] for start in range(0, len(missing), BATCH)]

@@ -17,7 +17,8 @@ from losh.core.media.decoding import NOTHING, natural
 from losh.core.media.images import VOID
 from losh.core.media.masks import Rle, checked_code
 from losh.core.media.pictures import PICTURES
-from losh.core.runtime.files import atomic_write, content_digest, copy_file
+from losh.core.runtime.files import atomic_write, copy_file
+from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.manifests import Manifest, digests_of, manifest_of, read_manifest, why_kept
 from losh.core.runtime.spreadsheets import write_table
 from losh.core.tables import SAVE_AGAIN, Table, read_typed_table, tidy

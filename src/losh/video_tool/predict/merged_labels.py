@@ -20,7 +20,8 @@ from typing import Any
 
 from losh.core.configuration import read_yaml
 from losh.core.media.pictures import PICTURES
-from losh.core.runtime.files import atomic_write, content_digest
+from losh.core.runtime.files import atomic_write
+from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.limits import MAX_TEXT_BYTES
 from losh.core.runtime.manifests import INSIDE, Manifest, manifest_of, read_manifest
 from losh.core.runtime.user_files import read_limited, read_limited_json

@@ -16,7 +16,8 @@ from losh.core.reuse.cache_key import cache_key, must_recompute
 from losh.core.reuse.items import read_item, write_item
 from losh.core.reuse.store import prune_items, shared_items
 from losh.core.reuse.video_cache import VideoCache, gather_output
-from losh.core.runtime.files import fingerprint, quoted, read_json, resolve_in_repo, write_json
+from losh.core.runtime.files import quoted, read_json, resolve_in_repo, write_json
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.parallel import WorkerRequirements

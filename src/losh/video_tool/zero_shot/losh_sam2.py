@@ -6,7 +6,7 @@ from typing import Any, ClassVar
 
 from losh.core.media.videos import Video
 from losh.core.params.zero_shot import ChoiceRule
-from losh.core.runtime.files import sha256_of
+from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.hub import model_size
 from losh.networks.pretrained.weights import find_weights, is_at_hand
 from losh.video_tool.candidates.candidate import (

@@ -6,7 +6,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from losh.core.runtime.files import content_digest, resolve_in_repo
+from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.user_files import read_limited_json
 from losh.errors import UserError
 from losh.networks.pretrained import weights as pretrained
