@@ -15,7 +15,7 @@ INSTALL := $(VENV)/bin/python scripts/install.py$(if $(MOVED), --force-reinstall
 INSTALL_LOCKED := $(INSTALL) --require-hashes -r
 COMPILE = uv pip compile pyproject.toml --quiet --universal --python-version 3.11 --generate-hashes \
 	--no-header --no-annotate $(UPGRADE:%=--upgrade-package %)
-PYTEST := python -m pytest tests -n auto --dist loadfile --no-loadscope-reorder
+PYTEST := python -m pytest tests -n auto --dist loadfile --no-loadscope-reorder --durations=20
 
 .DEFAULT_GOAL := help
 .PHONY: help in-git moved run test test-all test-rest test-weekly test-tool test-sweep test-slow test-manual test-default test-slurm benchmark lint format params reference docs install lock

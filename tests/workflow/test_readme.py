@@ -34,14 +34,14 @@ STOPS = "losh recipe losh_a2d_sentences && dvc repro"
 """Ends with the list of files that only a person can fetch."""
 PRETRAINED = re.compile(r"losh_sam2|people\.mp4")
 """Marks the commands that need the hub; they have their own test."""
+ON_OWN_CLIPS = re.compile(r'losh ablation |"My clips"')
+"""Marks those that test_your_data.py runs."""
 SAYS = {
     "make run": "95 % interval",
     "make test": "pytest tests",
     "dvc metrics diff": "mean_iou",
     "losh.shorten": "a man in black\n",
     "losh compare": "window6",
-    "losh ablation queue": "ran 4 experiments",
-    "losh ablation show": "| augmentation ",
     STOPS: "a2d_annotation_with_instances.zip",
 }
 """A part of a command -> a part of its output."""
@@ -53,10 +53,6 @@ SHORTENED = {
         r"\1 && sed -i 's/: torchvision/: null/; s/consistency: [0-9.]\\+/consistency: 0/' "
         "params.yaml &&"
     ),
-    # The clone has no clips of its own, so the rows run on the default's.
-    r"&& git commit -am \"My clips\"": "&& git checkout params.yaml",
-    # That row needs the hub; test_your_data.py runs it with tiny models.
-    r"--rows pretrained ": "--rows ",
     # Other recipes fetch gigabytes and train for hours.
     r"(losh recipe (?!losh_a2d_sentences )\S+ && dvc repro)": r"\1 --dry --single-item check",
 }
@@ -173,6 +169,8 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
     said = {}
     for command in commands(README + CHEAP_FORMS):
         if PRETRAINED.search(command) and "losh recipe" not in command:
+            continue
+        if ON_OWN_CLIPS.search(command):
             continue
         params = (root / "params.yaml").read_bytes()
         said[command] = output = type_in(root, command, fails=command == STOPS, forked=True)

@@ -15,7 +15,7 @@ from fixtures.ready_models import save_ready_models
 from fixtures.tiny_training import ROOT
 from PIL import Image
 from project import clone
-from test_readme import README, commands, install, type_in
+from test_readme import ON_OWN_CLIPS, README, commands, install, type_in
 
 from losh.core.recipes import recipe_files
 from losh.data.moving_shapes.generate import write_video
@@ -68,7 +68,9 @@ def run(root: Path, line: str) -> str:
 
 def test_the_readme_has_the_pages_commands_for_the_table():
     table = commands(PAGE.split("\n## 4.")[1])[:3]
-    assert "--rows pretrained " in table[1] and set(table) <= set(commands(README))
+    assert "--rows pretrained " in table[1] and table == [
+        *filter(ON_OWN_CLIPS.search, commands(README))
+    ]
 
 
 @pytest.mark.slow
@@ -87,6 +89,7 @@ def test_the_page_leads_from_clips_to_masks_and_a_table(tmp_path):
             assert [Image.open(mask).size[::-1] for mask in masks] == [SIZE] * FRAMES
     assert (root / "overlays/walk.mp4").stat().st_size > 1000 and (root / "sheet.png").is_file()
     assert "J&F by subject" in said["losh summary"]
+    assert any("ran 5 experiments" in output for output in said.values())
     scores = csv.DictReader((root / "models.csv").read_text().splitlines())
     by_command = {
         x["model"]: x["j_and_f"] for x in scores if (x["by"], x["split"]) == ("all", "test")
