@@ -46,6 +46,7 @@ def test_stability_follows_the_frames_in_time():
     assert diagnostic_scores(rows) == pytest.approx({"stability": 0.4})
 
 
+@pytest.mark.usefixtures("two_clips_suffice")
 def test_paired_intervals_by_set_and_against_an_older_table(tmp_path):
     tables = []
     for right in (True, False):

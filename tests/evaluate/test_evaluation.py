@@ -3,6 +3,7 @@
 import csv
 import json
 from pathlib import Path
+from unittest.mock import patch
 
 import numpy as np
 import pandas as pd
@@ -62,7 +63,8 @@ def scored(untrained: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     shapes = TINY_SHAPES | {"seed": 0, "train_videos": 1, "test_videos": 4}
     store_dataset(root, root / "data", "shapes", MovingShapesParams(**shapes))
     params = tiny_params(evaluate__pictures=0).evaluate
-    evaluate("shapes", params, root / "data", root / "metrics", untrained)
+    with patch("losh.evaluate.bootstrap.FEWEST_CLIPS", 2):
+        evaluate("shapes", params, root / "data", root / "metrics", untrained)
     return root
 
 

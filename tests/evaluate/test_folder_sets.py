@@ -48,6 +48,7 @@ def always(number):
 
 
 @pytest.mark.parametrize("masked", [(0, 2), (0, 1, 2, 3)])
+@pytest.mark.usefixtures("two_clips_suffice")
 def test_each_set_has_its_scores_and_paired_intervals(masked, capsys):
     store(*ROWS, masked=masked)
     scores, table = score(always(1)), read_table(OUT / "expressions.csv")

@@ -155,7 +155,8 @@ def by_the_advice(build, **changes):
         try:
             return build(losh.load_params("swapped.yaml"))
         except UserError as error:
-            changes["train__start_without"] = error.fixes[0]["train.start_without"]
+            leaving = next(fix for fix in error.fixes if "train.start_without" in fix)
+            changes["train__start_without"] = leaving["train.start_without"]
     pytest.fail("the advice leads in a circle")
 
 

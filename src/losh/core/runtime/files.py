@@ -1,7 +1,6 @@
 """Write files whole or not at all, and find and open them in any process or experiment."""
 
 import csv
-import hashlib
 import json
 import os
 import shutil
@@ -17,6 +16,7 @@ from urllib.parse import quote
 
 from safetensors import SafetensorError
 
+from losh.core.runtime.hashes import text_digest
 from losh.errors import UserError, full_disk_error
 
 ZIP_EPOCH = (1980, 1, 1, 0, 0, 0)
@@ -116,11 +116,7 @@ def quoted(video: str) -> str:
     Of a long one the digest follows the beginning: a name has at most 255 bytes.
     """
     name = quote(video, safe="")
-    return (
-        name
-        if len(name) <= 150
-        else f"{name[:120]}-{hashlib.sha256(video.encode()).hexdigest()[:16]}"
-    )
+    return name if len(name) <= 150 else f"{name[:120]}-{text_digest(video)}"
 
 
 def link(source: Path, target: Path) -> None:

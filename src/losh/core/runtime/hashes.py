@@ -11,7 +11,11 @@ from losh.core.runtime.unrecorded import unrecorded
 
 def fingerprint(*parts: Any) -> str:
     """Return 16 hex digits that change when any of the JSON-able parts changes."""
-    text = json.dumps(parts, sort_keys=True, default=str)
+    return text_digest(json.dumps(parts, sort_keys=True, default=str))
+
+
+def text_digest(text: str) -> str:
+    """Return the first 16 hex digits of a text's SHA-256."""
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
