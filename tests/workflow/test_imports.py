@@ -100,7 +100,7 @@ def edit(monkeypatch, name):
         ({"evaluate__refine": "sam2"}, "video_tool/tracking/shot_tracker.py", {"evaluate"}),
         (
             {"train__start_from": "sam3", "train__epochs": 0},
-            "video_tool/evaluate/outcomes.py",
+            "video_tool/stages/evaluate.py",
             {"evaluate"},
         ),
         (
@@ -159,22 +159,26 @@ def test_an_edit_of_the_tool_reruns_what_can_use_it(changes, file, stages, tmp_p
 
 
 @pytest.mark.integration
-def test_an_edit_of_the_base_scores_the_start_again(copied_data, untrained, tmp_path, monkeypatch):
+def test_an_edit_of_the_base_scores_the_start_again(
+    copied_data, untrained, tmp_path, monkeypatch, capsys
+):
     network, config = load_model(untrained)
     save_model(tuned := tmp_path / "tuned.safetensors", network, config | {FINE_TUNED: True})
     params = tiny_params(evaluate__untrained=True, evaluate__pictures=0).evaluate
-    for edited, kept in (
-        ("cli.py", 1),
-        ("errors.py", 1),
-        (f"bases/{config['model']['base']}/network.py", 2),
-    ):
+
+    def reused_lines():
+        as_stage = {"start": untrained, "scratch": tmp_path, "keeps": True}
+        evaluate("tiny", params, copied_data, tmp_path, tuned, **as_stage)
+        return capsys.readouterr().out.count(": reused ")
+
+    network = f"bases/{config['model']['base']}/network.py"
+    for edited, reused in ("cli.py", 0), ("errors.py", 2), (network, 0), (network, 2):
         edit(monkeypatch, edited)
-        evaluate("tiny", params, copied_data, tmp_path, tuned, start=untrained, scratch=tmp_path)
-        assert len([*tmp_path.glob("evaluate/*/scores.json")]) == kept
+        assert reused_lines() == reused
     (copied_data / "features/tiny").mkdir(parents=True, exist_ok=True)
-    (copied_data / "features/tiny/index.json").write_text('{"cache_precision": "bf16"}')
-    evaluate("tiny", params, copied_data, tmp_path, tuned, start=untrained, scratch=tmp_path)
-    assert len([*tmp_path.glob("evaluate/*/scores.json")]) == 3, "and so do other features"
+    index = {"recipes": {"text": {}}, "cache_precision": "bf16"}
+    (copied_data / "features/tiny/index.json").write_text(json.dumps(index))
+    assert reused_lines() == 0, "and so do other features"
 
 
 WORKFLOW = (
