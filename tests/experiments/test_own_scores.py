@@ -236,7 +236,11 @@ def test_given_masks_are_never_shown_as_our_model(params, capsys):
         write_comparison("HEAD", Path("out.html"), ["video/0"])
 
 
-def test_the_shares_of_right_choices_are_shown_and_paired(monkeypatch):
+@pytest.mark.parametrize(
+    ("clips", "expected"),
+    [(8, ["right:same +0.500", "(+0.125, +0.875)"]), (7, ["mIoU +0.000", "too few clips"])],
+)
+def test_the_shares_of_right_choices_are_shown_and_paired(clips, expected, monkeypatch):
     def entry(name, share):
         scores = {"pairs": {"mean_iou": 0.5, "sets.same_action.right_object": share}}
         data = {"pairs": experiments.RunData.of({"samples": 8}, {})}
@@ -245,11 +249,11 @@ def test_the_shares_of_right_choices_are_shown_and_paired(monkeypatch):
     def table(_, rev):
         head = "video,expression_set,expression_id,frame,intersection,union,right_object"
         rows = (
-            f"v{i},same_action,0,0,1,2,{int(i < (2 if rev == 'main' else 6))}" for i in range(8)
+            f"v{i},same_action,0,0,1,2,{int(i < (2 if rev == 'main' else 6))}" for i in range(clips)
         )
         return experiments.read_table("\n".join([head, *rows]).encode())
 
     monkeypatch.setattr(compare, "sample_table", table)
     both = [entry("main", 0.25), entry("idea", 0.75)]
     assert "0.750" in compare._experiment_table(both, 120)
-    assert [*compare._differences(both)][-1][3:] == ["right:same +0.500", "(+0.125, +0.875)"]
+    assert [*compare._differences(both)][-1][3:] == expected

@@ -18,7 +18,7 @@ def test_the_guide_leads_to_both_rows_and_takes_own_weights(tmp_path):
     install(root)
     recipe = root / "examples/own_base/mynet.yaml"
     # Both rows begin with equal masks, and must learn something to have a difference.
-    clips = TINY_SHAPES | {"train_videos": 16, "test_videos": 4}
+    clips = TINY_SHAPES | {"train_videos": 16, "test_videos": 8}
     small = {"datasets": {"moving_shapes": clips}, "flow": {"model": "dis"}}
     values = changed(yaml.safe_load(recipe.read_text()), train__epochs=3) | small
     recipe.write_text(yaml.safe_dump(values))

@@ -13,7 +13,7 @@ from losh.core.dotted import flat, with_values
 from losh.core.params.no_effect import NAMED, unread_notes
 from losh.core.reuse.dvc_files import project_params
 from losh.errors import some_of
-from losh.evaluate.bootstrap import paired_intervals
+from losh.evaluate.bootstrap import has_few_clips, paired_intervals
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.experiments.overrides import overrides
 from losh.experiments.runs import CHOICES, SCORES, Experiment, read_experiments, sample_table
@@ -85,10 +85,11 @@ def _differences(experiments: list[Experiment]) -> Iterator[list[str]]:
                 *(one for one in (*CHOICES, *MASK_METRICS) if one in now and one in before),
             ]
             named = {f"{split}.{one}".lstrip("."): one for one in keys}
-            for name, (low, high) in paired_intervals(ours, theirs, named).items():
-                key = named[name]
-                difference = f"{SCORES[key]} {now[key] - before[key]:+.3f}"
-                yield [entry.name, start.name, part, difference, f"({low:+.3f}, {high:+.3f})"]
+            paired = paired_intervals(ours, theirs, named).items()
+            texts = {named[name]: f"({low:+.3f}, {high:+.3f})" for name, (low, high) in paired}
+            for one, text in ({key: "too few clips"} if has_few_clips(ours) else texts).items():
+                difference = f"{SCORES[one]} {now[one] - before[one]:+.3f}"
+                yield [entry.name, start.name, part, difference, text]
 
 
 def _notes(entry: Experiment, start: Experiment | None) -> Iterator[str]:
