@@ -24,6 +24,8 @@ from losh.experiments.ablation.show import show
 from losh.experiments.runs import Experiment
 from losh.report.control import recorded_control
 
+pytestmark = pytest.mark.usefixtures("two_clips_suffice")
+
 RAW = shipped(datasets={"my_clips": {"kind": "folder"}}, train__datasets=["my_clips"])
 ODD = r"[50%] a&b_c #1 $x$ {y} ~^\z <|>"
 GAINS = {
@@ -168,6 +170,14 @@ def test_a_single_run_has_the_interval_of_its_samples(tmp_path):
     runs = runs.drop(columns=["j_and_f_interval.low", "j_and_f_interval.high"])  # as in metrics/
     lines = draw(runs, "j_and_f", tmp_path / "a.png", samples).axes[0].collections[0]
     assert lines.get_segments()[0][:, 0] == pytest.approx([0.66, 0.74])
+
+
+@pytest.mark.parametrize(("fewest", "is_tested"), [(len(CLIPS), True), (len(CLIPS) + 1, False)])
+def test_too_few_clips_give_no_significant_difference(fewest, is_tested, monkeypatch):
+    monkeypatch.setattr("losh.evaluate.bootstrap.FEWEST_CLIPS", fewest)
+    runs = newest(runs_of(experiments()))
+    (gain,) = differences(runs, "j_and_f", {"all": "base"}, samples).itertuples()
+    assert gain.significant == is_tested == ("too few clips" not in gain.text)
 
 
 def test_runs_of_another_scoring_get_no_test_and_no_best_row(shown):
