@@ -126,6 +126,7 @@ def test_a_whole_video_s_case_has_its_course_and_its_worst_frame():
 
 
 @pytest.mark.parametrize("masked", [WHOLE, FEW])
+@pytest.mark.usefixtures("two_clips_suffice")
 def test_an_own_metric_may_be_called_visible_iou(masked, monkeypatch):
     prepare(masked)
     expected = score(given(masked))["mean_iou_interval"]

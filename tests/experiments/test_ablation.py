@@ -168,6 +168,7 @@ def samples(rev: str, _: str) -> pd.DataFrame:
     return pd.DataFrame(columns | {"kind": "plain", "intersection": hits, "union": 10})
 
 
+@pytest.mark.usefixtures("two_clips_suffice")
 def test_seeds_are_compared_pair_by_pair(tmp_path):
     """By hand: gains of 0.1, 0.2, 0.3 have mean 0.2, sd 0.1, t = 0.2 / (0.1 / sqrt(3)) = 3.4641,
     and p = 0.0742 with 2 degrees of freedom. By kind the same.

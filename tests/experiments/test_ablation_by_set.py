@@ -62,6 +62,7 @@ def shown(tmp_path, monkeypatch, capsys):
     return shown
 
 
+@pytest.mark.usefixtures("two_clips_suffice")
 def test_each_set_has_both_scores_with_both_tests(shown):
     said = re.sub(" +", " ", shown())
     assert (

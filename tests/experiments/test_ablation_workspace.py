@@ -86,7 +86,8 @@ def test_a_row_finds_what_dvc_repro_finds_and_replaces_no_output(lab):
     commit = lab.run("git for-each-ref --format=%(objectname) refs/exps").strip()
     changed = lab.run(f"git diff --name-only --diff-filter=d HEAD {commit}").split()
     assert changed == ["dvc.lock", "metrics/eval/moving_shapes.json", "params.yaml"]
-    assert not [*lab.root.glob(".dvc/tmp/exps/standalone/*")]
+    left = {path.name for path in lab.root.glob(".dvc/tmp/exps/standalone/*")}
+    assert left == {"run"}, "only DVC's own folder of process IDs"
 
 
 def test_a_row_runs_with_all_settings_that_git_allows(lab):
