@@ -64,7 +64,7 @@ class _Masking(Protocol):
 
 
 @runtime_checkable
-class _OfSegmenter(Protocol):
+class _OfSegmenter(_Masking, Protocol):
     """What only the `Options` have."""
 
     @property

@@ -33,11 +33,12 @@ def with_fast_products(network: Network, few_shapes: bool = False) -> Network:
     Args:
         few_shapes: its inputs have a handful of sizes, so their rows need no padding.
     """
-    layers = [one for one in network.modules() if type(one) in (nn.Linear, Linear)]
+    modules: list[Any] = [*network.modules()]
+    layers = [one for one in modules if type(one) in (nn.Linear, Linear)]
     if any(one.in_features * one.out_features >= WIDE for one in layers):
         for layer in layers:
             layer.__class__, layer.few_shapes = Linear, few_shapes
-        for one in network.modules():
+        for one in modules:
             is_plain = type(one) in (nn.Conv2d, PointwiseConv)
             if is_plain and (one.kernel_size, one.groups) == ((1, 1), 1):
                 one.__class__, one.few_shapes = PointwiseConv, few_shapes
@@ -115,7 +116,7 @@ def _suits_onednn(x: Tensor, weight: Tensor, axis: int) -> bool:
         and x.layout == weight.layout == torch.strided
         and x.numel() >= max(LEAST_ROWS * weight.shape[1], LEAST_WORK / len(weight))
         and x.shape[axis] == weight.shape[1]
-        and torch.backends.mkldnn.enabled
+        and bool(torch.backends.mkldnn.enabled)
         and not torch.is_autocast_enabled("cpu")
         and not torch._C._len_torch_dispatch_stack()
         and not torch._C._are_functorch_transforms_active()

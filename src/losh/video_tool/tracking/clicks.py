@@ -75,7 +75,7 @@ def _rim(pixels: np.ndarray, part: np.ndarray, kept: Sequence[Prompt]) -> np.nda
     side = 2 * (max(pixels.shape) // 200) + 1
     disc = cv2.getStructuringElement(cv2.MORPH_ELLIPSE, (side, side))
     thin = cv2.morphologyEx((pixels & ~part).astype(np.uint8), cv2.MORPH_TOPHAT, disc)
-    rim = (thin & cv2.dilate(part.astype(np.uint8), disc, iterations=3)).astype(bool)
+    rim = np.logical_and(thin, cv2.dilate(part.astype(np.uint8), disc, iterations=3))
     return rim & (not any(rim[_place(one)] for one in kept))
 
 

@@ -161,8 +161,10 @@ class ShotTracker:
         masks: list[list[Rle | None]],
         repairs: bool,
     ) -> None:
-        shown = given and Progress(given.values(), "outline closely", unit="object", leave=False)
-        objects = [self._outlined(shot, prompts) for prompts in shown]
+        bar = (
+            Progress(given.values(), "outline closely", unit="object", leave=False) if given else ()
+        )
+        objects = [self._outlined(shot, prompts) for prompts in bar]
         sam = self.sam
         if any(map(has_neighbours, chain(*objects))):  # a border between two needs the detail
             sam = load_sam2(self.params, self.device)
