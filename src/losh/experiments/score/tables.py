@@ -99,14 +99,18 @@ def _verdict(one: Comparison, params: EvaluateParams) -> str:
         verdict = f"{best.name} gives the best masks"
     else:
         by_video = one.sentences.groupby("video").mean()
-        gains = by_video[best.name] - by_video[close[0]]
+        gains = by_video[close].rsub(by_video[best.name], axis=0)
         why = "the interval of the difference includes 0"
         if not one.intervals.keys() >= {*close}:
             why = f"that takes the same samples of at least {FEWEST_CLIPS} videos or recordings"
-        lead = f"It is ahead of {close[0]} in {(gains > 0).sum()} and behind in {(gains < 0).sum()}"
+        leads = (
+            f"It is ahead of {name} in {(gain > 0).sum()} and behind in {(gain < 0).sum()} of "
+            f"{_counted(one.videos, 'video')}."
+            for name, gain in gains.items()
+        )
         return _wrapped(
             f"The data cannot tell whether {best.name} is better than {' or '.join(close)}: {why}. "
-            f"{lead} of {_counted(one.videos, 'video')}."
+            + " ".join(leads)
         )
     if GIVEN_MASKS in best.config or not has_tool():
         return f"{verdict}."
