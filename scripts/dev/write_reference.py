@@ -419,18 +419,14 @@ def flow_methods() -> str:
 
 def speed() -> str:
     """Show the time and memory of `losh_sam2`."""
-    cases = recorded("real_video/losh_sam2_speed.jsonl")
-    parkour, *others, bottles = (case["this"] for case in cases if "this" in case)
-    groups = {
-        "DAVIS's `parkour`, 854 x 480: one fast object": [parkour],
-        f"{len(others)} more of DAVIS: two or three objects at once": others,
-        "two bottles, 640 x 360, mostly at rest": [bottles],
-    }
+    runs = [case["this"] for case in recorded("real_video/losh_sam2_speed.jsonl") if "this" in case]
     rows = []
-    for name, runs in groups.items():
-        totals = (round(sum(run[key] for run in runs)) for key in ("frames", "cpu_seconds"))
-        rows.append([name, *totals, max(run["peak_megabytes"] for run in runs) / 1000])
-    return table("video | frames | CPU seconds | peak memory, at most, in GB", rows, digits=1)
+    for clips in runs[:3], runs[3:]:
+        frames, seconds = ([run[key] for run in clips] for key in ("frames", "cpu_seconds"))
+        spans = (sorted({round(min(values)), round(max(values))}) for values in (frames, seconds))
+        peak = max(run["peak_megabytes"] for run in clips) / 1000
+        rows.append([*(" to ".join(map(str, x)) for x in spans), sum(seconds) / sum(frames), peak])
+    return table("frames | CPU seconds per clip | per frame | peak memory, in GB", rows, digits=1)
 
 
 def own_clips() -> str:
