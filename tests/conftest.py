@@ -73,27 +73,14 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Put the files that take minutes first: as the last one, each would leave a core idle."""
+    """Put the files that take minutes first, longest first: as the last, each would idle a core."""
     long = (
-        "test_real_weights",
-        "test_readme",
-        "test_your_data",
-        "test_wheel",
-        "test_promise",
-        "test_sweep",
-        "test_research_page",
-        "test_own_base_page",
-        "test_days_of_training",
-        "test_what_ran",
-        "test_default",
-        "test_parity_whole_runs",
-        "test_whole_pipeline",
-        "test_real_recipe",
-        "test_resume",
-        "test_graph",
-        "test_processes",
-        "test_shared_data",
-        "test_watched_params",
+        *("test_real_weights", "test_ablation_identity", "test_graph", "test_real_recipe"),
+        *("test_your_data", "test_readme", "test_sweep", "test_export", "test_click"),
+        *("test_research_page", "test_promise", "test_objects_training", "test_launch"),
+        *("test_own_base_page", "test_shared_data", "test_what_ran", "test_whole_pipeline"),
+        *("test_resume", "test_parity_whole_runs", "test_ablation_workspace", "test_wheel"),
+        *("test_days_of_training", "test_watched_params", "test_processes", "test_default"),
     )
     items.sort(key=lambda item: long.index(item.path.stem) if item.path.stem in long else len(long))
     gc.freeze()  # else each full collection walks through all the libraries and tests
