@@ -140,7 +140,8 @@ def test_compilers_tracers_and_counters_see_the_usual_operator(shapes):
     for other in (
         torch.compile(fast, backend="eager", fullgraph=True),
         torch.export.export(fast, (x,), dynamic_shapes=free).module(),
-        torch.jit.trace(fast, x, check_trace=False),
+        # torch 2.16 has no such tracer.
+        *([torch.jit.trace(fast, x, check_trace=False)] if hasattr(torch.jit, "trace") else []),
         torch.fx.symbolic_trace(fast),
     ):
         assert torch.equal(other(x), plain(x))
