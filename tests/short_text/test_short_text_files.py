@@ -46,20 +46,15 @@ def expressions(tmp_path: Path) -> Path:
     return write(tmp_path / "expressions.csv", [HEADER, *rows])
 
 
-def test_parse_text_writes_the_rows_in_their_order(expressions: Path, tmp_path: Path) -> None:
-    summary = parse_text(expressions, tmp_path / "out/D.csv", params())
+def test_parse_text_writes_the_rows_in_their_order(expressions: Path, tmp_path: Path, capsys):
+    parse_text(expressions, tmp_path / "out/D.csv", params())
     assert (tmp_path / "out/D.csv").read_bytes().decode() == (
         "split,video,expression_id,expression_set,instance,text,short_text,step,alike\n"
         "train,v1,0,annot1,1,a man is running,a man,auxiliary,3 7\n"
         "test,NA,007,,,NA,NA,whole,\n"
         "test,v2,1,,2,dog eating on the left,dog on the left,participle+position,\n"
     )
-    assert summary == {
-        "mode": "subject_with_position",
-        "expressions": 3,
-        "skipped": 0,
-        "steps": {"auxiliary": 1, "participle+position": 1, "whole": 1},
-    }
+    assert capsys.readouterr().out.startswith("parse_text: shortened 2 of 3 expressions;")
 
 
 def test_sentences_that_no_encoder_reads_whole_are_counted(tmp_path: Path, capsys) -> None:
@@ -104,7 +99,7 @@ def test_overrides_win_over_published_short_texts_and_these_over_the_rule(
 
 @pytest.mark.parametrize("text", ["", "  \t "])
 def test_an_empty_expression_stops_or_is_left_out(
-    expressions: Path, tmp_path: Path, text: str
+    expressions: Path, tmp_path: Path, text: str, capsys
 ) -> None:
     with expressions.open("a", newline="") as file:
         csv.writer(file).writerows(
@@ -113,8 +108,8 @@ def test_an_empty_expression_stops_or_is_left_out(
     with pytest.raises(UserError, match=r"expressions\.csv, row 4"):
         parse_text(expressions, tmp_path / "out.csv", params())
     assert not (tmp_path / "out.csv").exists()
-    summary = parse_text(expressions, tmp_path / "out.csv", params(on_error="skip"))
-    assert (summary["expressions"], summary["skipped"]) == (5, 1)
+    parse_text(expressions, tmp_path / "out.csv", params(on_error="skip"))
+    assert "of 4 expressions; 1 empty ones skipped" in capsys.readouterr().out
     assert [row["video"] for row in read(tmp_path / "out.csv")] == ["v1", "NA", "v2", "v4"]
 
 

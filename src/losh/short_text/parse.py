@@ -3,11 +3,9 @@
 import re
 import sys
 import unicodedata
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 from urllib.parse import quote
 
 import pandas as pd
@@ -29,22 +27,19 @@ _GENERATED_COLUMNS = {
     "subject": "short_query",
     "subject_with_position": "short_query_with_position",
 }
+_AGAIN = "Make it again with `dvc repro`"
 READ = 510
 """Words at most of a sentence that RoBERTa can read."""
 SHOWN = 10
 """Unused overrides that a note names."""
 
 
-def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) -> dict[str, Any]:
+def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) -> None:
     """Write `data/short_text/D.csv` from `data/raw/D/expressions.csv`, rows in the same order.
 
     docs/reference/artefacts.md has the layouts. An override wins over a published short text,
     which wins (with `prefer_published`) over the rule. Without spaCy's model, MovingShapes gets the
     short texts of its generator.
-
-    Returns:
-        `mode`, `expressions` (rows read), `skipped` (empty ones, with `on_error: skip`), `steps`
-        (rows by the step that decided).
 
     Raises:
         UserError: a file that cannot be read, a missing column, or an empty expression with
@@ -52,7 +47,9 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
     """
     overrides = read_overrides(resolve_in_repo(Path(params.overrides))) if params.overrides else {}
     table = _read_csv(expressions_csv)
-    _require(table, expressions_csv, COLUMNS, "Make it again with `dvc repro`")
+    if missing := [column for column in COLUMNS if column not in table.columns]:
+        has = ", ".join(map(str, table.columns))
+        raise UserError(f"{expressions_csv} has no column {missing[0]!r} (it has {has})", _AGAIN)
     empty = table["text"].str.strip() == ""
     if empty.any() and params.on_error == "stop":
         row = int(empty.to_numpy().argmax())
@@ -82,16 +79,15 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
         rows[ALIKE] = ""
     own = rows["text"].map(folded).map(matched).dropna()
     # The annotation's look-alikes fit the usual short text, and need not fit another one.
-    is_other = own.map(_compared) != rows.loc[own.index, "short_text"].map(_compared)
+    is_other = own.map(_words) != rows.loc[own.index, "short_text"].map(_words)
     rows.loc[own.index[is_other], ALIKE] = ""
     rows.loc[own.index, "short_text"], rows.loc[own.index, "step"] = own, "override"
     rows[ALIKE] = add_alike(rows)
     written = rows[[*COLUMNS, "step", ALIKE, *rows.columns.intersection(["made_by"])]]
     with _writing(out_csv), atomic_write(out_csv) as part:
         written.map(escaped).to_csv(part, index=False, lineterminator="\n")
-    steps, skipped = dict(sorted(Counter(rows["step"]).items())), int(empty.sum())
     shortened = int((rows["text"] != rows["short_text"]).sum())
-    note = f"; {skipped} empty ones skipped" if skipped else ""
+    note = f"; {empty.sum()} empty ones skipped" if empty.any() else ""
     if unused := int(((published != "") & ~rows["step"].isin(["published", "override"])).sum()):
         note += (
             f"; the dataset's own {unused} short texts are used with short_text.prefer_published"
@@ -99,7 +95,6 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
     if cut := int((rows["text"].str.split().str.len() > READ).sum()):
         note += f"; {cut} of more than {READ} words, of which text encoders read the beginning"
     print(f"parse_text: shortened {shortened} of {len(rows)} expressions{note}")
-    return {"mode": params.mode, "expressions": len(table), "skipped": skipped, "steps": steps}
 
 
 def _generated(texts: list[str], mode: Mode, table: Path, error: NoTagger) -> list[Short]:
@@ -115,10 +110,6 @@ def _generated(texts: list[str], mode: Mode, table: Path, error: NoTagger) -> li
         raise error
     print(f"note: the generator's own short texts are used, and not the rule's: {error}")
     return [Short(known[text], "generated") for text in texts]
-
-
-def _compared(text: str) -> str:
-    return _words(folded(text))
 
 
 def add_alike(rows: pd.DataFrame) -> list[str]:
@@ -153,9 +144,8 @@ def short_text_csv(src: Path, out: Path, mode: Mode, overrides: Path | None = No
     if table.is_guessed and is_in_place:
         raise UserError(f"{src} is not UTF-8, and would be rewritten; {SAVE_AGAIN}")
     queries = [cells["query"] for _, cells in table.records()]
-    shorts = shorten(
-        queries, mode, _matched(read_overrides(overrides), queries) if overrides else None
-    )
+    own = _matched(read_overrides(overrides), queries) if overrides else {}
+    shorts = shorten(queries, mode, own)
     rows = list(table.rows.values())
     for name, cells in (
         ("short_text", [short.text for short in shorts]),
@@ -215,8 +205,8 @@ def _matched(overrides: dict[str, str], texts: list[str]) -> dict[str, str]:
 
 
 def _words(text: str) -> str:
-    """Return a text without its punctuation."""
-    plain = unicodedata.normalize("NFKC", re.sub("[`´ʼ]", "'", text))
+    """Return a `folded` text without its punctuation."""
+    plain = unicodedata.normalize("NFKC", re.sub("[`´ʼ]", "'", folded(text)))
     return tidy("".join(" " if unicodedata.category(c)[0] == "P" else c for c in plain))
 
 
@@ -253,26 +243,14 @@ def _read_csv(path: Path) -> pd.DataFrame:
         # With the header read as a row, pandas does not rename columns of the same name.
         table = pd.read_csv(path, header=None, dtype=str, na_filter=False, encoding="utf-8-sig")
     except pd.errors.EmptyDataError:
-        raise UserError(f"{path} is empty", "Make it again with `dvc repro`") from None
+        raise UserError(f"{path} is empty", _AGAIN) from None
     except (pd.errors.ParserError, UnicodeDecodeError) as error:
         why = " ".join(str(error).replace("Error tokenizing data. C error: ", "").split())
-        raise UserError(
-            f"{path} is not a CSV in UTF-8 ({why})",
-            "Make it again with `dvc repro`",
-        ) from None
+        raise UserError(f"{path} is not a CSV in UTF-8 ({why})", _AGAIN) from None
     except OSError as error:
         raise UserError(f"{path} cannot be read ({reason(error)})") from None
     rows = table.iloc[1:].fillna("").reset_index(drop=True)
     return rows.set_axis(table.iloc[0].tolist(), axis=1)
-
-
-def _require(table: pd.DataFrame, path: Path, columns: list[str], advice: str) -> None:
-    for column in columns:
-        if column not in table.columns:
-            raise UserError(
-                f"{path} has no column {column!r} (it has {', '.join(map(str, table.columns))})",
-                advice,
-            )
 
 
 @contextmanager
