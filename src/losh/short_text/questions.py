@@ -30,17 +30,11 @@ _ENDS_OBJECT = lists.PREPOSITIONS | lists.SUBORDINATORS | _WHEREABOUTS
 
 def asks_for_object(words: list[Word]) -> bool:
     """Whether a question word stands for the object, so that the nouns name other things."""
-    for i, word in enumerate(words):
-        if word.lower not in _ASKING:
-            continue
-        start = opening(words)
-        if i > start:
-            asks = _asks_in_place(words, i)
-        else:
-            asks = not _is_relative(words, i) and _asks_in_front(words, i, start)
-        if asks:
-            return True
-    return False
+    asking = [i for i, word in enumerate(words) if word.lower in _ASKING]
+    start = opening(words) if asking else 0
+    return any(
+        _asks_in_place(words, i) if i > start else _asks_in_front(words, i, start) for i in asking
+    )
 
 
 def _is_relative(words: list[Word], i: int) -> bool:
@@ -70,6 +64,8 @@ def _asks_in_place(words: list[Word], i: int) -> bool:
 
 def _asks_in_front(words: list[Word], i: int, start: int) -> bool:
     """Whether a question word before the subject asks for the object."""
+    if _is_relative(words, i):
+        return False
     asking = words[i].lower
     rest = [word for word in words[i + 1 :] if any(map(str.isalnum, word.lower))]
     if asking == "whose" or not rest or i == start:

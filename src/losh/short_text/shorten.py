@@ -27,17 +27,7 @@ from losh.short_text.subject import (
     trimmed,
 )
 from losh.short_text.tags import corrected, with_either_number
-from losh.short_text.words import (
-    BATCH,
-    READ,
-    VERB_TAGS,
-    Word,
-    any_of,
-    is_head,
-    is_participle,
-    listed,
-    tag_words,
-)
+from losh.short_text.words import Word, any_of, is_head, is_participle, listed, tag_words
 
 
 @dataclass(frozen=True)
@@ -78,7 +68,7 @@ def shorten(
             to_tag.append(text)
         else:
             shorts[text] = Short(text, "whole")
-    hide = len(to_tag) <= BATCH
+    hide = len(to_tag) <= lists.BATCH
     bar = Progress(tag_words(to_tag), "parse_text", len(to_tag), unit="sentence", disable=hide)
     for text, words in zip(to_tag, bar, strict=True):
         shorts[text] = _shorten_words(words, mode)
@@ -92,7 +82,7 @@ def _shorten_words(words: list[Word], mode: Mode) -> Short:
     and the end of a contraction.
     """
     whole = Short(" ".join(word.text for word in words if word.text), "whole")
-    words = with_either_number(corrected(words[:READ]))
+    words = with_either_number(corrected(words[: lists.READ]))
     if asks_for_object(words):
         return whole
     subject, steps = _choose(words, mode)
@@ -305,15 +295,10 @@ def appearance_phrase(words: list[Word], cut: int) -> list[int]:
 
     def is_verb_like(word: Word) -> bool:
         helps = word.lower in lists.AUXILIARIES | lists.RELATIVES
-        return helps or is_participle(word) or word.tag in VERB_TAGS | {"RB"}
+        acts = is_participle(word) or word.tag in lists.VERB_TAGS | {"RB"}
+        return (helps or acts) and word.lower not in lists.WEARING
 
-    start = cut
-    while (
-        start < len(words)
-        and words[start].lower not in lists.WEARING
-        and is_verb_like(words[start])
-    ):
-        start += 1
+    start = cut + len(list(takewhile(is_verb_like, words[cut:])))
     if start in (cut, len(words)):
         return []
     end = predicate(words, start)[0]
@@ -335,7 +320,7 @@ def is_clothing(words: list[Word], span: list[int]) -> bool:
 def positions(words: list[Word], subject: list[int]) -> set[int]:
     """Return the subject's words that give a position: "on the left", "left" in "the left ball"."""
     dropped: set[int] = set()
-    ends = (lists.PREPOSITIONS - {"of"}) | lists.WEARING | lists.CONJUNCTIONS
+    ends = _LINKS | lists.CONJUNCTIONS
     for span in spans(SUBJECT_POSITION, words, subject):
         dropped.update(span)
         before, rest = subject[: subject.index(span[0])], subject[subject.index(span[-1]) + 1 :]

@@ -5,24 +5,14 @@ from itertools import takewhile
 
 from losh.short_text import words as lists
 from losh.short_text.colours import COLOURS
-from losh.short_text.words import (
-    _TWO_WORDS,
-    NOUN_TAGS,
-    VERB_TAGS,
-    Word,
-    is_head,
-    is_modifier,
-    is_participle,
-    listed,
-)
+from losh.short_text.words import Word, is_head, is_modifier, is_participle, listed
 
 # "on the left side of the road", "in front of a car"; not "on the left of the image", which is a
 # position in the picture.
-_PICTURE = "|".join(sorted(lists.PICTURE))
 BESIDE = re.compile(
     r"(?:(?:on|to|at) (?:the )?(?:(?:far|very|extreme|immediate) )?(?:left|right)(?: hand)?"
     rf"(?: side)?|in (?:front|back)|on top) (?:of|from(?= the (?!{lists.any_of(lists.PLACES)}\b))) "
-    rf"(?!(?:the )?(?:{_PICTURE})\b)"
+    rf"(?!(?:the )?{lists.any_of(lists.PICTURE)}\b)"
 )
 # A full stop, but not that of "Mr." or "no. 7".
 STOP = re.compile(r"(?!(?:mrs?|ms|dr|st|no|nr|approx|\w)\.)[^.]*[.?!;]", re.IGNORECASE)
@@ -77,11 +67,8 @@ def predicate(words: list[Word], start: int) -> tuple[int, str]:
             continue
         if word.lower in lists.AUXILIARIES or word.tag == "MD":
             return i, "auxiliary"
-        if word.lower in lists.RELATIVES or (
-            head and word.lower in {"i", "you", "we", "he", "she", "they"}
-        ):
-            return i, "relative"
-        if _begins_clause(words, start, i):
+        is_pronoun = head and word.lower in {"i", "you", "we", "he", "she", "they"}
+        if word.lower in lists.RELATIVES or is_pronoun or _begins_clause(words, start, i):
             return i, "relative"
         if word.lower in lists.WEARING | COLOURS or listed(word.lower, lists.GARMENTS):
             continue
@@ -116,7 +103,7 @@ def _is_asked_verb(words: list[Word], start: int, i: int) -> bool:
     if not start or words[start - 1].lower not in {"do", "does", "did"}:
         return False
     verbs = lists.VERBS | lists.ACTIONS
-    later = any(word.lower in verbs or word.tag in VERB_TAGS for word in words[i + 1 :])
+    later = any(word.lower in verbs or word.tag in lists.VERB_TAGS for word in words[i + 1 :])
     return words[i].lower in verbs and not later
 
 
@@ -153,7 +140,9 @@ def is_verb(words: list[Word], i: int) -> bool:
         return words[i].lower in lists.VERBS or words[i - 1].tag == "NNS"
     if tag in {"VBN", "VBD"} and _is_inside_phrase(words, i):
         return False
-    return tag in VERB_TAGS and not (words[i].lower.endswith("ed") and past_describes(words, i))
+    return tag in lists.VERB_TAGS and not (
+        words[i].lower.endswith("ed") and past_describes(words, i)
+    )
 
 
 def begins_noun(words: list[Word], i: int) -> bool:
@@ -163,7 +152,7 @@ def begins_noun(words: list[Word], i: int) -> bool:
         i += 1
     if i == len(words) or words[i].tag == "DT" or words[i].lower in lists.DETERMINERS:
         return False
-    return words[i].tag in NOUN_TAGS or is_modifier(words[i])
+    return words[i].tag in lists.NOUN_TAGS or is_modifier(words[i])
 
 
 def participle_describes(words: list[Word], start: int, i: int) -> bool:
@@ -232,7 +221,7 @@ def begins_relation(words: list[Word], i: int) -> bool:
     after = lower[1:2]
     if lower[0] in {"on", "to", "at", "in"} and BESIDE.match(" ".join(lower)):
         return True
-    if after and lower[0] in _TWO_WORDS.get(after[0], ()):
+    if after and lower[0] in lists.TWO_WORDS.get(after[0], ()):
         return lower[0] == "next" or words[i - 1].lower not in lists.DETERMINERS | {"to"}
     if lower[0] == "opposite":  # not "the opposite side"
         return bool(after) and after[0] in lists.DETERMINERS

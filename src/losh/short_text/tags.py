@@ -1,12 +1,12 @@
 """Tell nouns from verbs where the tagger fails: it learnt from full sentences, not captions."""
 
+import re
 from dataclasses import replace
 from itertools import takewhile
 
 from losh.short_text import words as lists
 from losh.short_text.colours import COLOURS
 from losh.short_text.words import (
-    THIRD_PERSON,
     Word,
     is_being,
     is_head,
@@ -18,6 +18,7 @@ from losh.short_text.words import (
 
 END = Word("", "", "")
 """What stands before the first word and after the last."""
+_THIRD_PERSON = re.compile(r"(?!besides|always|sometimes|sideways|\w+wards)[a-z]{2,}[^siu\W]s")
 
 
 def corrected(words: list[Word]) -> list[Word]:
@@ -61,7 +62,7 @@ def with_either_number(words: list[Word]) -> list[Word]:
 def _is_action(past: list[Word], word: Word, after: Word, beyond: Word) -> bool:
     """Whether a word in -s after a noun is its verb and no plural: "the crane circles slowly"."""
     before = past[-1]
-    if not THIRD_PERSON.fullmatch(word.lower) or word.lower in lists.FUNCTION_WORDS:
+    if not _THIRD_PERSON.fullmatch(word.lower) or word.lower in lists.FUNCTION_WORDS:
         return False
     if not is_head(before) or before.tag == "NNS" or not before.text[-1:].isalpha():
         return False

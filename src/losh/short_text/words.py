@@ -1,7 +1,5 @@
 """The words of an expression: lists that the short-text rule needs, and part-of-speech tags."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -51,7 +49,7 @@ PREPOSITIONS = _words(
 RELATIONS = PREPOSITIONS - _words("in on at of with without from to like up down off about for")
 RELATIONS |= _words("beyond atop amid amidst amongst aboard astride upon")
 # Those that need a second word: "the car ahead of the bus", but "the car ahead".
-_TWO_WORDS = {
+TWO_WORDS = {
     "to": _words("next opposite"),
     "of": _words("ahead abreast north south east west"),
     "from": _words("away far opposite"),
@@ -61,7 +59,7 @@ _TWO_WORDS = {
 NEARNESS = _words("closest nearest farthest furthest close closer nearer adjacent")
 # First words of the relations that place the subject by a neighbour: "next to", "to the left of".
 NEIGHBOURS = _words("beside behind between beyond on to at in left right").union(
-    *_TWO_WORDS.values()
+    *TWO_WORDS.values()
 )
 
 # Verbs that the tagger takes for nouns: "the ball moves left".
@@ -77,9 +75,7 @@ GARMENTS = _words(
     "glass glasses sunglass sunglasses goggle shoe boot sock glove scarf tie mask apron bikini "
     "trunk leotard tight armor gear blouse tuxedo pajama onesie headband belt diaper bottoms"
 )
-# They end a subject whatever follows; "baby" and "human" may stand before another noun.
-HEADS = _words("man woman person boy girl guy")
-_PERSONS = HEADS | _words("men women lady child children kid")
+_PERSONS = _words("man woman person boy girl guy men women lady child children kid")
 PERSONS = _PERSONS | _words("ladies dude")
 # Beings: "with a dog" is company, so a relation; "with black hair" is appearance.
 BEINGS = _PERSONS | _words(
@@ -207,34 +203,19 @@ COMMANDS_OR_NOUNS = _words(
     "track mask show mark outline label tag trace spot watch circle cut crop blur pick "
     "point draw paint get keep make output return zoom pay check display"
 )
-NOUN_PAIRS = frozenset(
-    f"{first} {second}"
-    for first, seconds in {
-        "track": "athlete runner cyclist worker bike ball",
-        "show": "dog horse pony car girl",
-        "watch": "dog",
-        "spot": "light",
-        "paint": "horse ball",
-        "pick": "truck",
-        "bus": "stop",
-        "tram": "stop",
-        "bike": "stand",
-        "car": "lift",
-        "bread": "roll",
-        "paper": "roll",
-        "water": "ski slide",
-        "jet": "ski",
-        "roller": "skate",
-    }.items()
-    for second in seconds.split()
+_NOUN_PAIRS = (
+    "track athlete, track runner, track cyclist, track worker, track bike, track ball, show dog, "
+    "show horse, show pony, show car, show girl, watch dog, spot light, paint horse, paint ball, "
+    "pick truck, bus stop, tram stop, bike stand, car lift, bread roll, paper roll, water ski, "
+    "water slide, jet ski, roller skate"
 )
+NOUN_PAIRS = frozenset(_NOUN_PAIRS.split(", "))
 
 NOUN_TAGS = {"NN", "NNS", "NNP", "NNPS", "PRP", "EX", "FW"}
 VERB_TAGS = {"VBZ", "VBD", "VBP", "VBN", "VB"}
 MODIFIER_TAGS = {"DT", "PDT", "JJ", "JJR", "JJS", "CD", "PRP$", "POS"}
 # A present participle by its form, with common misspellings ("walkng", "runnig").
 PARTICIPLE = re.compile(r"\w{2,}(?:ing|[^aeiou\W]ng|nig)")
-THIRD_PERSON = re.compile(r"(?!besides|always|sometimes|sideways|\w+wards)[a-z]{2,}[^siu\W]s")
 CONTRACTION = re.compile(r"(\w.*?)(n't|'s|'re|'m|'ve|'ll|'d)")
 WRITTEN_OUT = {
     "n't": "not", "'s": "is", "'re": "are", "'m": "am", "'ve": "have", "'ll": "will", "'d": "would"
