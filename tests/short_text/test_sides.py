@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from losh.short_text.shorten import shorten
 from losh.short_text.sides import mirror_words, sides_of
-from losh.video_tool.words.wording import denies_place, heading_of, places_of, rest_of
+from losh.video_tool.words.wording import heading_of, places_of, rest_of
 
 OTHER = {"left": "right", "right": "left"}
 
@@ -33,8 +33,8 @@ def test_a_mirrored_sentence_has_the_mirrored_reading(text):
     assert mirror_words(mirrored) == text
     assert [side.role for side in sides_of(mirrored)] == [side.role for side in sides_of(text)]
     assert heading_of(mirrored) == -heading_of(text)
-    assert {*places_of(mirrored)} == {OTHER.get(place, place) for place in places_of(text)}
-    assert (denies_place(mirrored), rest_of(mirrored)) == (denies_place(text), rest_of(text))
+    assert places_of(mirrored) == {OTHER.get(x, x): sign for x, sign in places_of(text).items()}
+    assert rest_of(mirrored) == rest_of(text)
 
 
 @pytest.mark.parametrize(
@@ -50,5 +50,5 @@ def test_a_mirrored_sentence_has_the_mirrored_reading(text):
 )
 def test_a_word_that_names_no_side_is_neither_mirrored_nor_kept(rest):
     text = f"the dog {rest}"
-    assert mirror_words(text) == text and places_of(text) == []
+    assert mirror_words(text) == text and places_of(text) == {}
     assert shorten([text], "subject_with_position")[0].text == "the dog"

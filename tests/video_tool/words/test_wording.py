@@ -5,7 +5,7 @@ import pytest
 from losh.video_tool.words.classes import class_of, names_class
 from losh.video_tool.words.noun_phrases import ALL, count_of, subject_of, target_nouns
 from losh.video_tool.words.scope import split_lack
-from losh.video_tool.words.wording import denies_place, heading_of, is_still, places_of, rest_of
+from losh.video_tool.words.wording import heading_of, is_still, places_of, rest_of
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_the_subject_and_its_class(text, subject, kind):
     ],
 )
 def test_places_are_told_from_directions(text, places, heading):
-    assert (places_of(text), heading_of(text)) == (places, heading)
+    assert ([*places_of(text)], heading_of(text)) == (places, heading)
 
 
 def test_rest_is_the_subjects_own():
@@ -92,7 +92,7 @@ def test_denied_motion_is_rest():
     ],
 )
 def test_a_negation_denies_only_its_own_place(text, places, denied):
-    assert (places_of(text), denies_place(text)) == (places, denied)
+    assert [*places_of(text).items()] == [(place, -1 if denied else 1) for place in places]
 
 
 def test_denied_rest_is_motion():
@@ -132,7 +132,7 @@ def test_a_count_is_the_subjects_own():
     ],
 )
 def test_a_place_a_rest_and_a_lack_belong_to_their_own_noun(text, places, rest, lacked):
-    assert (places_of(text), rest_of(text), split_lack(text)[1]) == (places, rest, lacked)
+    assert ([*places_of(text)], rest_of(text), split_lack(text)[1]) == (places, rest, lacked)
 
 
 def test_any_usual_noun_names_its_classes():

@@ -20,14 +20,7 @@ from losh.video_tool.candidates.regions import NOISE, Region, embed
 from losh.video_tool.pretrained.siglip import load_matcher
 from losh.video_tool.words.classes import class_of
 from losh.video_tool.words.noun_phrases import subject_of
-from losh.video_tool.words.wording import (
-    as_caption,
-    denies_place,
-    heading_of,
-    is_still,
-    places_of,
-    recoloured,
-)
+from losh.video_tool.words.wording import as_caption, heading_of, is_still, places_of, recoloured
 
 Objects = Sequence[Sequence[Region]]
 """The regions of each object."""
@@ -199,9 +192,9 @@ def stated(objects: Objects, expression: str) -> np.ndarray:
     measures |= {"middle": 0.1 - abs(x - 0.5), "near": extent, "far": 0.25 - extent}
     salient, evidence = salience(objects), np.zeros(len(objects))
     weights = np.exp((salient - salient.max()) / 3)
-    for place in places_of(expression):
+    for place, sign in places_of(expression).items():
         # Penalties only: a bonus would go to any bystander at the edge.
-        measure = measures[place] / CLEARLY * (-1 if denies_place(expression) else 1)
+        measure = measures[place] / CLEARLY * sign
         outdone = (weights * np.tanh(measure[None] - measure[:, None])).max(1)
         evidence -= STATED_WEIGHT * (outdone + np.tanh(np.maximum(-measure, 0)))
     direction = _mean(objects, "rightward") / (_mean(objects, "speed") + NOISE)

@@ -20,14 +20,7 @@ from losh.video_tool.chooser.words import MOST_WORDS, WordVectors, words_of
 from losh.video_tool.words.classes import names_class
 from losh.video_tool.words.noun_phrases import head_noun, target_nouns
 from losh.video_tool.words.scope import split_lack
-from losh.video_tool.words.wording import (
-    PLACES,
-    denies_place,
-    heading_of,
-    places_of,
-    rest_of,
-    without_contrast,
-)
+from losh.video_tool.words.wording import PLACES, heading_of, places_of, rest_of, without_contrast
 
 VERSION = 8
 """Of all that turns sentences and objects into inputs; a chooser's file records it.
@@ -204,10 +197,9 @@ def read(text: str) -> _Reading:
     # Nouns are singular, so one that the text lacks stood there in the plural.
     plural = any(head not in words_of(text) for noun in nouns for head in words_of(noun)[-1:])
     ordinal, text = next((ORDINALS[w] for w in words if w in ORDINALS), 0), without_contrast(text)
-    places, sign = places_of(text), -1 if denies_place(text) else 1
     flags = (
         *(heading_of(text), rest_of(text), is_negated(text), ordinal),
-        *(sign * (place in places) for place in PLACES),
+        *(places_of(text).get(place, 0) for place in PLACES),
         *(plural, len(nouns) > 1, not nouns, any(map(_is_known, nouns))),
     )
     return _Reading(words, nouns, flags)

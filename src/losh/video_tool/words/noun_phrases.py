@@ -152,11 +152,8 @@ def count_of(sentence: str) -> int:
     if GROUP.match(text):
         return ALL
     match = COUNTED.match(text)
-    if (
-        not match
-        or match["count"] == "one"
-        or re.search(rf" and (?:an?|the|{any_of(NUMBERS)}) ", text)
-    ):
+    is_joined = re.search(rf" and (?:an?|the|{any_of(NUMBERS)}) ", text)
+    if not match or match["count"] == "one" or is_joined:
         return 0
     if nouns:  # not "two tone car"
         counts = head_noun(nouns[0]) not in rest
@@ -205,13 +202,9 @@ def singular(noun: str) -> str:
     return next((end.sub(one, noun) for end, one in ENDINGS if end.search(noun)), noun)
 
 
-def tagged(sentence: str) -> list[Word]:
-    """Return a sentence's words with guessed tags."""
-    return list(_tagged(sentence))
-
-
 @lru_cache(maxsize=64)
-def _tagged(sentence: str) -> list[Word]:
+def tagged(sentence: str) -> list[Word]:
+    """Return a sentence's words with guessed tags. Callers share the list."""
     split = lists.split_words(" ".join(sentence.split()[:READ]))
     return corrected([Word(text, lower, _guess(lower)) for text, lower in split])
 
@@ -264,16 +257,16 @@ def _joined_nouns(words: list[Word]) -> list[str]:
 
 def _next_phrase(words: list[Word], end: int) -> int | None:
     """Return where another target begins, after a noun phrase that ends at `end`."""
-    joint = next((i for i in range(end, len(words) - 1) if words[i].lower in {"and", "&"}), None)
-    if joint is None:
+    joints = [i for i in range(end, len(words) - 1) if words[i].lower in {"and", "&"}]
+    if not joints:
         return None
-    if joint == end:
+    if joints[0] == end:
         return None if words[end + 1].tag.startswith("VB") else end + 1
     if end and words[end - 1].text.endswith(",") and words[end].tag in {"DT", "NN", "NNS"}:
         return end  # "the cat, the dog and the bird"
     # After "a man in a hat", "and a coat" describes him, but "and the woman" does not.
-    tail = words[end:joint]
-    after = next((i for i in range(joint, len(words)) if _joins_phrase(words, i)), None)
+    tail = words[end : joints[0]]
+    after = next((i for i in joints if words[i + 1].tag == "DT"), None)
     if after is None or any(w.lower in lists.AUXILIARIES or w.lower == "between" for w in tail):
         return None
     noun, stop = noun_phrase(words, after + 1)
@@ -285,10 +278,6 @@ def _next_phrase(words: list[Word], end: int) -> int | None:
     dressed = CLOTHES.issuperset(nouns) and is_being(head)
     again = head.lower in nouns and words[after + 1].lower not in {"a", "an", "another"}
     return after + 1 if not nouns or dressed or parallel or again else None
-
-
-def _joins_phrase(words: list[Word], i: int) -> bool:
-    return words[i].lower in {"and", "&"} and i + 1 < len(words) and words[i + 1].tag == "DT"
 
 
 def noun_phrase(words: list[Word], start: int) -> tuple[str, int]:
@@ -330,7 +319,7 @@ def _owns(word: Word, after: Word) -> bool:
 
 def _is_noun(words: list[Word], i: int, nouns: list[str]) -> bool:
     """Whether the word at `i` is part of the name, after the `nouns` so far."""
-    before, word, after = words[i - 1 if i else -1], words[i], words[i + 1]
+    before, word, after = words[i - 1], words[i], words[i + 1]
     goes_on = after.tag in {"NN", "NNS"} or after.lower in COLOURS or after.lower == "one"
     if word.lower in {"orange", "light"}:  # colours, unless the phrase ends with them
         is_fruit = listed(after.lower, word_set("slice juice peel wedge bulb"))
@@ -364,7 +353,7 @@ def _describes_next(words: list[Word], i: int, noun: str) -> bool:
 
 def _before_noun(words: list[Word], i: int) -> int | None:
     """Return how many more words go with one that precedes the noun; None if no noun can follow."""
-    before, word, after = words[i - 1 if i else -1], words[i], words[i + 1]
+    before, word, after = words[i - 1], words[i], words[i + 1]
     if word.lower == "no":  # "no glasses man"
         return 1
     if word.lower == "of":  # "one of the dogs", but not "left of the dog"

@@ -4,6 +4,7 @@ This is what the rest of the package asks of a sentence. Nothing here loads spaC
 """
 
 import re
+from collections.abc import Mapping
 from functools import lru_cache
 
 from losh.short_text import words as lists
@@ -50,10 +51,6 @@ RECOLOURED_WORDS = 16
 """Well within the text encoder's length."""
 
 
-def _words(text: str) -> list[str]:
-    return re.findall(r"[\w']+", text.lower())
-
-
 def subject_name(sentence: str) -> str:
     """Return "surgical tool" of "the surgical tools on the left"."""
     return " and ".join(target_nouns(sentence)) or subject_of(sentence)
@@ -64,7 +61,8 @@ def recoloured(expression: str) -> list[str]:
 
     Empty if it names no basic colour.
     """
-    words = ["gray" if word == "grey" else word for word in _words(expression)[:RECOLOURED_WORDS]]
+    typed = re.findall(r"[\w']+", expression.lower())[:RECOLOURED_WORDS]
+    words = ["gray" if word == "grey" else word for word in typed]
     named = [i for i, word in enumerate(words) if word in BASIC_COLOURS]
     if not named:
         return []
@@ -82,22 +80,13 @@ def as_caption(text: str) -> str:
     return f"{'an' if bare.startswith(tuple('aeiou')) else 'a'} {bare}"
 
 
-def places_of(expression: str) -> list[str]:
-    """Return the keys of `PLACES` that an expression names; see also `denies_place`.
+@lru_cache(maxsize=64)
+def places_of(expression: str) -> Mapping[str, int]:
+    """Return the keys of `PLACES` that an expression names: 1, or -1 for "not on the left".
 
     An affirmed place outweighs denied ones. Of two sides the first is the subject's: "the left dog
     plays with the right one".
     """
-    return list(_places(expression)[0])
-
-
-def denies_place(expression: str) -> bool:
-    """Whether the subject is said not to be at `places_of`: "not on the left"."""
-    return _places(expression)[1]
-
-
-@lru_cache(maxsize=64)
-def _places(expression: str) -> tuple[list[str], bool]:
     text = " ".join(only_sides(written_out(expression), Role.PLACE).replace("-", " ").split())
     by_start = {
         one.start(): place
@@ -110,7 +99,7 @@ def _places(expression: str) -> tuple[list[str], bool]:
     if sides and not re.search(r"\b(and|or|both|between)\b|&", text[sides[0] : sides[-1]]):
         kept = [start for start in kept if start not in sides[1:]]
     named = {by_start[start] for start in kept or by_start}
-    return [place for place in PLACES if place in named], bool(by_start) and not kept
+    return {place: 1 if kept else -1 for place in PLACES if place in named}
 
 
 def heading_of(expression: str) -> int:
@@ -153,7 +142,7 @@ def without_contrast(expression: str) -> str:
     """
     text = written_out(expression)
     match = CONTRAST.search(text)
-    if match and (sides_of(match["denied"]) or denies_place(match[0])):
+    if match and (sides_of(match["denied"]) or -1 in places_of(match[0]).values()):
         return text[: match.start()] + text[match.end() :]
     return expression
 
