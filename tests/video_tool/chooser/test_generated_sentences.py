@@ -11,7 +11,6 @@ from fixtures.phrasings import row
 from losh.video_tool.chooser import examples
 from losh.video_tool.chooser.appearance import COLOURS, CUES
 from losh.video_tool.chooser.generator import Generator
-from losh.video_tool.chooser.horizontal_flip import flip_question
 from losh.video_tool.chooser.inputs import Question
 from losh.video_tool.chooser.vocabulary import ORDINALS, plural
 
@@ -84,7 +83,7 @@ def test_flipping_swaps_sides_in_words_boxes_and_motion():
     )
     examples.add_motion(example, Random(0))
     assert objects[0].motion.direction > 0
-    flip_question(example.question)
+    example.question.flip()
     assert example.question.long == "the right dog going left"
     assert objects[0].box[0] > 0.5 and objects[0].motion.direction < 0
 

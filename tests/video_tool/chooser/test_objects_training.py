@@ -26,7 +26,6 @@ from losh.evaluate.evaluation import evaluate
 from losh.networks.pretrained import computing
 from losh.video_tool.chooser.answers import answer
 from losh.video_tool.chooser.files import load_chooser
-from losh.video_tool.chooser.horizontal_flip import flip_question
 from losh.video_tool.chooser.inputs import Question
 from losh.video_tool.chooser.task import Training
 
@@ -106,7 +105,7 @@ def test_a_chooser_depends_on_no_scored_sentence(prepared, tmp_path):
 def test_neither_side_is_favoured_and_the_question_is_left_as_it_was(prepared):
     training = Training(objects_params(prepared[0]), prepared[1])
     asked, mirrored = (Question("the left dog", "dog", row("dog", "cat", "dog")) for _ in range(2))
-    flip_question(mirrored)
+    mirrored.flip()
     one, other = answer(training.model, training.vectors, [asked, mirrored])
     assert one.probabilities == pytest.approx(other.probabilities, abs=1e-5)
     assert asked.long == "the left dog" and asked.objects[0].box[2] < 0.5

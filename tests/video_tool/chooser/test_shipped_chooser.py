@@ -21,7 +21,6 @@ from losh.video_tool.candidates.candidate import ONE_OF_ALL
 from losh.video_tool.candidates.trained import EMBEDDED
 from losh.video_tool.chooser.answers import answer
 from losh.video_tool.chooser.files import load_chooser
-from losh.video_tool.chooser.horizontal_flip import flip_question
 from losh.video_tool.chooser.inputs import Question
 from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.predict.clips import open_clip
@@ -85,7 +84,7 @@ def test_it_follows_a_direction_and_its_negation(shipped, said, added):
 def test_flipping_sentence_and_scene_keeps_the_answer(shipped, text):
     people = row("person", "person", "person", motions=[RIGHT, LEFT, LEFT])
     mirrored = Question(text, text, [replace(one) for one in people])
-    flip_question(mirrored)
+    mirrored.flip()
     first, second = answer(*shipped, [Question(text, text, people), mirrored])
     np.testing.assert_allclose(first.probabilities, second.probabilities, atol=1e-4)
 

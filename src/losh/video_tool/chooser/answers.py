@@ -9,7 +9,6 @@ from torch import Tensor
 from torch.nn.utils.rnn import pad_sequence
 
 from losh.inference.finite import require_finite
-from losh.video_tool.chooser.horizontal_flip import flip_question
 from losh.video_tool.chooser.inputs import Question, collate, size_of
 from losh.video_tool.chooser.kinds import eligible_objects
 from losh.video_tool.chooser.network import MASKED_LOGIT, ChooserNetwork, Prediction
@@ -69,7 +68,7 @@ def answer(
 ) -> list[Answer]:
     """Answer questions, in float32 and in eval mode.
 
-    Each is also asked flipped, where `flip_question` allows it, and both answers are averaged.
+    Each is also asked flipped, where `Question.flip` allows it, and both answers are averaged.
     So neither side is favoured. Only `eligible_objects` are chosen.
 
     Args:
@@ -83,7 +82,7 @@ def answer(
         asked = [questions[i] for i in part]
         flipped = [replace(q, objects=[replace(one) for one in q.objects]) for q in asked]
         for question in flipped:
-            flip_question(question)
+            question.flip()
         inputs = [x.to(device) for x in collate(asked + flipped, vectors)]
         with torch.autocast(device.type, enabled=False):
             streams = model(*inputs, joint=rule != "long")

@@ -78,12 +78,6 @@ def jittered(box: Box, rng: Random, amount: float) -> Box:
     return max(left, 0), max(top, 0), min(right, 1), min(bottom, 1)
 
 
-def random_part(one: Object, rng: Random) -> Box:
-    """Return a box of a random part of an object."""
-    x, y = rng.uniform(0, 0.5), rng.uniform(0, 0.5)
-    return inside(one.box, (x, y, x + rng.uniform(0.2, 0.5), y + rng.uniform(0.2, 0.5)))
-
-
 def add_detector_noise(example: Example, rng: Random, labels: list[str], exact: bool) -> None:
     """Disturb boxes and confidences, and add false detections.
 
@@ -114,7 +108,8 @@ def false_box(source: Object, objects: list[Object], rng: Random) -> Box:
     """Return what a detector may mistake for an object: a part, a merger, or something else."""
     draw, other = rng.random(), rng.choice(objects)
     if draw < 0.5:
-        return random_part(source, rng)
+        x, y = rng.uniform(0, 0.5), rng.uniform(0, 0.5)
+        return inside(source.box, (x, y, x + rng.uniform(0.2, 0.5), y + rng.uniform(0.2, 0.5)))
     if draw < 0.75 and other is not source:
         left, top, right, bottom = zip(source.box, other.box, strict=True)
         return min(left), min(top), max(right), max(bottom)

@@ -14,7 +14,7 @@ from torch import Tensor
 
 from losh.networks.losh.structures import Tensors
 from losh.short_text.negation import is_negated
-from losh.short_text.sides import Role, only_sides
+from losh.short_text.sides import Role, mirror_words, only_sides
 from losh.video_tool.chooser.appearance import CLASSES, CUES, MOST_NOUNS
 from losh.video_tool.chooser.words import MOST_WORDS, WordVectors, words_of
 from losh.video_tool.words.classes import names_class
@@ -120,6 +120,16 @@ class Question:
     """Whether the objects have appearance cues."""
     searched: bool = False
     """Whether the phrase detector has looked for what the sentence names."""
+
+    def flip(self) -> None:
+        """Mirror the objects and the texts in place, unless they may name a place by the clock."""
+        if "clock" in self.long or any(word.isdigit() for word in read(self.long).words):
+            return
+        self.long, self.short = mirror_words(self.long), mirror_words(self.short)
+        for one in self.objects:
+            (left, top, right, bottom), motion = one.box, one.motion
+            one.box = 1 - right, top, 1 - left, bottom
+            one.motion = motion._replace(direction=-motion.direction, across=-motion.across)
 
 
 @dataclass(frozen=True)

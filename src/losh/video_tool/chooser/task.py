@@ -25,7 +25,6 @@ from losh.video_tool.chooser.appearance import colours_of, sex_of
 from losh.video_tool.chooser.examples import Example
 from losh.video_tool.chooser.files import load_chooser, require_encoders, save_chooser
 from losh.video_tool.chooser.generator import Generator
-from losh.video_tool.chooser.horizontal_flip import flip_question
 from losh.video_tool.chooser.inputs import Question, collate, read, size_of
 from losh.video_tool.chooser.network import ChooserNetwork
 from losh.video_tool.chooser.objective import Answers, TrainingStep
@@ -134,7 +133,7 @@ class Training(TrainingTask):
             augment.add_motion(example, rng)
             augment.add_video_noise(example, rng)
         if rng.random() < self.params.train.flip:
-            flip_question(example.question)
+            example.question.flip()
         return example
 
     def _generated(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
