@@ -103,16 +103,12 @@ class Draft:
 
     def add(self, condition: Condition, order: Order | None = None, is_open: bool = False) -> None:
         """Add a condition. `reopen` takes back one that `is_open`, as "moving" before "left"."""
-        undo = (
-            [*self.clauses],
-            self.denies or (self.joint == "or" and self.was_denied),
-            self.joint,
-        )
         joint, last = self.joint, self.clauses[-1] if self.clauses else None
-        if self.settle():
+        is_denied = self.settle()
+        undo = [*self.clauses], is_denied, joint
+        if is_denied:
             condition, order = _denied(condition), None
-            joint = joint if undo[1] and last and not isinstance(last.condition, Not) else ""
-            joint = joint if joint == "or" else ""
+            joint = "or" if joint == "or" and last and not isinstance(last.condition, Not) else ""
         if last and (joint == "or" or (joint and _exclude(last.condition, condition))):
             if last.order and order and not self.is_past_noun and isinstance(condition, Region):
                 self.clauses.pop()  # "the left and right folds"

@@ -769,6 +769,7 @@ class _Reader:
                 draft.add(Relation(f"in the {'row' if match['side'] else 'column'} of", (other,)))
         return None
 
+    @_rule(rf"{_AT}(?P<spot>{_SPOT})(?P<grade>most )(?!{_ADJECTIVE} |far |near )")
     @_rule(
         rf"(?:the )?(?P<grade>most |more )(?:far )?(?:(?:to|towards|on|at) )?(?:the )?"
         rf"(?P<spot>{_SPOT}|up |down )(?:up |down |side )?(?!{_PART} |{any_of(_QUANTITIES)} )"
@@ -777,10 +778,6 @@ class _Reader:
         spot = _spot(match["spot"])
         order = Order("middle", -1) if spot == Spot(0.5, 0.5) else _nearest(spot)
         self.graded(draft, order, match, _region(spot, 1 / 2, True))
-
-    @_rule(rf"{_AT}(?P<spot>{_SPOT})(?P<grade>most )(?!{_ADJECTIVE} |far |near )")
-    def _most(self, draft: Draft, match: re.Match[str]) -> None:
-        self._furthest(draft, match)
 
     @_rule(
         rf"(?!(?:the )?{any_of(_QUANTITIES)} ){_GRADE}"

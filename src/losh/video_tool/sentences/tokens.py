@@ -104,8 +104,7 @@ _JOINED = {*_PLAIN, *_CARDINALS, *lists.PLACES} | word_set(
     "half quarter above below than average median leftward rightward"
 )
 SIDE = "(?:left|right|top|bottom|middle)"
-_NO_NOUN = lists.FUNCTION_WORDS | lists.DETERMINERS | lists.AUXILIARIES | lists.PRONOUNS
-_NO_NOUN |= lists.RELATIVES | word_set("all any both each every another one other others no not")
+_NO_NOUN = lists.FUNCTION_WORDS | word_set("other others no not")
 _DEGREE = any_of(lists.DEGREES)
 _WITHOUT_ARTICLE = re.compile(
     r"\b(?P<relation>(?:touch|overlap|intersect|cross)(?:e?s|p?ing)?(?: with)?|contact with|off by"
