@@ -39,6 +39,7 @@ def shares_position(words: list[Word], between: range) -> bool:
 
     A man is where the bike is that he rides, but not where the dog is that he watches.
     """
+    subject = words[: between.start]
     others = list(_others(words, between))
     if not others:
         return True
@@ -53,7 +54,7 @@ def shares_position(words: list[Word], between: range) -> bool:
     )
     if placed or any(word.lower in lists.RELATIVES for word in words[first : between.stop]):
         return False
-    return all(_is_together(_head(words[: between.start]), other) for other in others)
+    return all(_is_together(_head(subject), other) for other in others)
 
 
 def is_worn_by_subject(words: list[Word], between: range, phrase: list[Word]) -> bool:
