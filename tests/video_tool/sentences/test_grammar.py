@@ -101,13 +101,13 @@ second to fourth; number 3 from the left; all; everyone; those; in a group of pi
 
 
 def test_every_rule_and_each_of_its_named_parts_reads_some_sentence(monkeypatch):
-    unused = {(rule, name) for pattern, rule in grammar._RULES for name in (0, *pattern.groupindex)}
+    unused = {(pattern, x) for pattern, _ in grammar._RULES for x in (0, *pattern.groupindex)}
     applies = grammar._Reader._applies
 
     def recorded(self, draft, pattern, rule):
         found = pattern.match(self.text, self.at)
         if has_applied := applies(self, draft, pattern, rule):
-            unused.difference_update((rule, x) for x in (0, *pattern.groupindex) if found[x])
+            unused.difference_update((pattern, x) for x in (0, *pattern.groupindex) if found[x])
         return has_applied
 
     monkeypatch.setattr(grammar._Reader, "_applies", recorded)
