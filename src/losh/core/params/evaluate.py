@@ -2,7 +2,7 @@
 
 from typing import Annotated, Literal, Self
 
-from pydantic import Field, PlainValidator, model_validator
+from pydantic import Field, model_validator
 
 from losh.core.params.section import (
     BatchSize,
@@ -13,22 +13,12 @@ from losh.core.params.section import (
     Precision,
     Section,
     Side,
+    takes,
 )
 from losh.core.params.zero_shot import ChoiceRule
 
-
-def _check_epoch(value: object) -> int | str:
-    if value == "last":
-        return "last"
-    if type(value) is int and value >= 1:
-        return value
-    raise ValueError(f"takes null, last or an epoch's number from 1, not {value!r}")
-
-
-# Not a union of two schemas: pydantic would name its branches in the error.
 _Epoch = Annotated[
-    int | Literal["last"],
-    PlainValidator(_check_epoch, json_schema_input_type=Epochs | Literal["last"]),
+    Epochs | Literal["last"], takes("null, last or an epoch's number from 1 to 100000")
 ]
 
 

@@ -1,10 +1,10 @@
 """What all sections of params.yaml share: base class, types of numbers, errors in one line."""
 
 import difflib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Annotated, Literal, get_args
 
-from pydantic import BaseModel, ConfigDict, Field, PlainValidator, ValidationError
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, WrapValidator
 
 from losh.errors import Settings, UserError
 
@@ -46,35 +46,25 @@ class Conflict(ValueError):
         self.fixes = fixes
 
 
-def _check_quality(value: object) -> int | str:
-    if value == "lossless" or (type(value) is int and 1 <= value <= 100):
-        return value
-    raise ValueError(f"takes a whole number from 1 to 100, or lossless, not {value!r}")
+def takes(what: str) -> WrapValidator:
+    """Word the refusal of a union in one line; pydantic's own would name each branch."""
+
+    def check(value: object, validate: Callable[[object], object]) -> object:
+        try:
+            return validate(value)
+        except ValidationError:
+            raise ValueError(f"takes {what}, not {value!r}") from None
+
+    return WrapValidator(check)
 
 
-# Not a union of two schemas: pydantic would name its branches in the error.
 JpegQuality = Annotated[
-    int | Literal["lossless"],
-    PlainValidator(
-        _check_quality,
-        json_schema_input_type=Annotated[int, Field(ge=1, le=100)] | Literal["lossless"],
-    ),
+    Annotated[int, Field(ge=1, le=100)] | Literal["lossless"],
+    takes("a whole number from 1 to 100, or lossless"),
 ]
-
-
-def _check_scale(value: object) -> float | str:
-    if value == "auto":
-        return "auto"
-    if isinstance(value, int | float) and not isinstance(value, bool) and 0 < value <= 8:
-        return float(value)
-    raise ValueError(f"takes a number above 0 and at most 8, auto or null, not {value!r}")
-
-
 Scale = Annotated[
-    float | Literal["auto"],
-    PlainValidator(
-        _check_scale, json_schema_input_type=Annotated[float, Field(gt=0, le=8)] | Literal["auto"]
-    ),
+    Annotated[float, Field(gt=0, le=8)] | Literal["auto"],
+    takes("a number above 0 and at most 8, auto or null"),
 ]
 
 
