@@ -9,7 +9,7 @@ from functools import cache, lru_cache
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from pydantic import ValidationError
 from pydantic_core import to_jsonable_python
@@ -26,6 +26,7 @@ from losh.migrations.parameters import translate
 
 _BASES = "losh.bases"
 """The package in which base pipelines are plugged in, one folder each."""
+_Section = TypeVar("_Section", bound=Section)
 
 
 def base_names() -> list[str]:
@@ -158,35 +159,40 @@ def check_params(raw: Any, where: str = "params.yaml") -> Params:
     raw, changes = translate(raw)
     if changes:
         _note_once(f"{where} has an earlier format ({'; '.join(changes)}). Run `losh upgrade`")
-    known = base_names()
-    sections = dict(raw) if isinstance(raw, dict) else raw
-    try:
-        if isinstance(raw, dict):
-            if "pipelines" in raw:
-                raise UserError(f"{where}: pipelines is not a parameter", "Remove it")
-            for name in users_sections(raw):
-                del sections[name]
-            own = {name: sections.pop(name) for name in known if name in raw}
-            sections["pipelines"] = {
-                name: check_pipeline(name, value, where) for name, value in own.items()
-            }
-            base = raw["model"].get("base") if isinstance(raw.get("model"), dict) else None
-            if base is not None and not (isinstance(base, str) and base in own):
-                raise _no_pipeline(base, where)
-            train = raw.get("train")
-            if base is not None and isinstance(train, dict) and train.get("epochs", 0) is None:
-                start = Start(str(train.get("start_from")))
-                ready = start.zero_shot or start.masks
-                epochs = 0 if ready else sections["pipelines"][base].epochs
-                if epochs is None:
-                    raise UserError(
-                        f"{where}: train.epochs is null, and so is {base}.epochs", "Set one of them"
-                    )
-                sections["train"] = train | {"epochs": epochs}
-        params = Params.model_validate(sections)
-    except ValidationError as error:
-        raise refusal(error, where) from None
+    params = _validated(Params, _sections(raw, where) if isinstance(raw, dict) else raw, where)
     return _shortened(params) if params.trial and params.train.epochs else params
+
+
+def _sections(raw: dict[str, Any], where: str) -> dict[str, Any]:
+    """Return what `Params` takes: the bases' sections checked, and no null in train.epochs."""
+    if "pipelines" in raw:
+        raise UserError(f"{where}: pipelines is not a parameter", "Remove it")
+    others = users_sections(raw)
+    sections = {name: values for name, values in raw.items() if name not in others}
+    sections["pipelines"] = pipelines = {
+        name: _validated(parameters_class(name), sections.pop(name), where, name)
+        for name in base_names()
+        if name in raw
+    }
+    base = raw["model"].get("base") if isinstance(raw.get("model"), dict) else None
+    if base is not None and not (isinstance(base, str) and base in pipelines):
+        raise _no_pipeline(base, where)
+    train = raw.get("train")
+    if base is not None and isinstance(train, dict) and train.get("epochs", 0) is None:
+        start = Start(str(train.get("start_from")))
+        epochs = 0 if start.zero_shot or start.masks else pipelines[base].epochs
+        if epochs is None:
+            what = f"{where}: train.epochs is null, and so is {base}.epochs"
+            raise UserError(what, "Set one of them")
+        sections["train"] = train | {"epochs": epochs}
+    return sections
+
+
+def _validated(schema: type[_Section], values: Any, where: str, section: str = "") -> _Section:
+    try:
+        return schema.model_validate(values)
+    except ValidationError as error:
+        raise refusal(error, where, section) from None
 
 
 def _shortened(params: Params) -> Params:
@@ -232,14 +238,6 @@ def users_sections(values: dict[str, Any], graph: Path = Path("dvc.yaml")) -> li
             keys += [item] if isinstance(item, str) else item.get("params.yaml") or []
     named = {re.split(r"[.\[]", key)[0] for key in keys}
     return [name for name in others if name in named]
-
-
-def check_pipeline(name: str, raw: Any, where: str) -> PipelineParams:
-    """Check a base pipeline's own section, or what a checkpoint says of it."""
-    try:
-        return parameters_class(name).model_validate(raw)
-    except ValidationError as error:
-        raise refusal(error, where, name) from None
 
 
 def _no_pipeline(base: Any, where: str) -> UserError:
