@@ -15,12 +15,12 @@ from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
 from losh.core.configuration import check_params, read_text, read_yaml
+from losh.core.dotted import flat, value_at, with_values
 from losh.core.params import FolderParams, PairsParams, Params, PublishedParams, Section
 from losh.core.params.order import sort_sections
-from losh.core.runtime.layout import ROOT
+from losh.core.runtime.layout import PARAMS, ROOT
 from losh.errors import friendly
 
-PARAMS = Path("params.yaml")
 COPY = Path("recipes/moving_shapes.yaml")
 SHIPPED_RECIPE = Path("recipes/moving_shapes_losh.yaml")
 TABLE = Path("docs/reference/parameters.md")
@@ -50,20 +50,13 @@ def generated(params_yaml: str) -> dict[Path, str]:
     written = params.train.model_copy(update=nulls)  # not the values that they stand for
     sections = list(_sections(params.model_copy(update={"train": written})))
     text = sort_sections(_with_comments(document, sections), params)
-    copy, changes = parse_yaml_for_update(text, "params.yaml"), read_yaml(ROOT / SHIPPED_RECIPE)
+    changes = read_yaml(ROOT / SHIPPED_RECIPE)
     del changes["base"]
-    _restore(copy, parse_yaml_for_update(read_text(ROOT / COPY), str(COPY)), changes)
+    earlier = parse_yaml_for_update(read_text(ROOT / COPY), str(COPY))
+    restored = {key: value_at(earlier, key) for key in flat(changes)}
+    copy = with_values(parse_yaml_for_update(text, "params.yaml"), restored)
     whole = sort_sections(as_dvc_writes(dumps_yaml(copy)), check_params(copy))
     return {PARAMS: text, COPY: whole, TABLE: _table(sections)}
-
-
-def _restore(document: Any, earlier: Any, changes: dict[str, Any]) -> None:
-    """Give the keys that `changes` names their `earlier` values, in place."""
-    for key, value in changes.items():
-        if isinstance(value, dict):
-            _restore(document[key], earlier[key], value)
-        else:
-            document[key] = earlier[key]
 
 
 def as_dvc_writes(text: str) -> str:
