@@ -85,7 +85,7 @@ def resolved(name: str) -> Params:
     with TemporaryDirectory() as folder:
         path, previous = Path(folder) / "params.yaml", Path(folder) / "params.previous.yaml"
         path.write_text("mine: 1\nmine: 2\n")  # a slip that a recipe mends
-        use_recipe(name, RECIPES, path, previous)
+        use_recipe(name, RECIPES, path)
         text = path.read_text()
         assert previous.read_text() == "mine: 1\nmine: 2\n"
         assert text.count(" # ") > 100, "the comments are lost"
@@ -265,7 +265,7 @@ def datasets_of(folder: Path, base: str | None, *texts: str) -> dict[str, Any]:
     for i, text in enumerate(texts):
         (recipes / f"mine{i}.yaml").write_text(f"base: {base or 'null'}\n{text}")
         base = f"mine{i}"
-    use_recipe(str(base), recipes, folder / "params.yaml", folder / "previous.yaml")
+    use_recipe(str(base), recipes, folder / "params.yaml")
     datasets = parse_yaml((folder / "params.yaml").read_text())["datasets"]
     assert datasets == recipe_values(str(base), recipes)["datasets"]
     return datasets

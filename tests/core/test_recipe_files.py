@@ -77,11 +77,11 @@ def test_a_recipe_may_have_another_ending(ending, folder, tmp_path):
 
 
 def test_a_users_comment_is_kept_in_a_copy(tmp_path):
-    params, previous = tmp_path / "params.yaml", tmp_path / "previous.yaml"
+    params, previous = tmp_path / "params.yaml", tmp_path / "params.previous.yaml"
     shutil.copy(ROOT / "params.yaml", params)
     for name in ("losh_a2d_sentences", TEMPLATE):
-        use_recipe(name, ROOT / "recipes", params, previous)
+        use_recipe(name, ROOT / "recipes", params)
     assert not previous.exists()
     params.write_text(text := params.read_text().replace("  seed: 0", "  seed: 0 # lucky", 1))
-    use_recipe(TEMPLATE, ROOT / "recipes", params, previous)
+    use_recipe(TEMPLATE, ROOT / "recipes", params)
     assert previous.read_text() == text

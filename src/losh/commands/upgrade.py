@@ -70,7 +70,7 @@ def upgrade_params(path: Path = PARAMS) -> None:
             f"{path} cannot be edited line by line",
             "Write each section on lines of its own, without YAML anchors",
         )
-    previous = keep_copy(path, path.with_stem(f"{path.stem}.previous"))
+    previous = keep_copy(path)
     with atomic_write(path.resolve()) as part:
         part.write_text(text, encoding="utf-8")
     if added := list(_added(before, values)):

@@ -8,7 +8,7 @@ import shutil
 import sys
 from collections.abc import Callable
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from itertools import chain, count
 from pathlib import Path
 from typing import Any
@@ -17,6 +17,7 @@ from losh import migrations
 from losh.core.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
 from losh.core.params.order import DIVIDER, sort_sections
 from losh.core.runtime.files import atomic_write
+from losh.core.runtime.layout import PARAMS
 from losh.core.runtime.limits import excerpt
 from losh.errors import UserError
 from losh.migrations.parameters import earlier_format, translate
@@ -37,8 +38,6 @@ PURPOSES = ("own_data", "no_training", "published", "development")
 """The folders of the other recipes. A recipe is named without its folder."""
 _ENDINGS = (".yaml", ".yml")
 """Of a recipe's file, in any letter case."""
-PARAMS = Path("params.yaml")
-PREVIOUS = Path("params.previous.yaml")
 FROZEN = Path(migrations.__file__).with_name("recipes")
 """The defaults of each format, and recipes that have successors."""
 UNPINNED = 3
@@ -77,9 +76,7 @@ def _places(folder: Path) -> list[Path]:
     return [folder, *(folder / purpose for purpose in PURPOSES)]
 
 
-def use_recipe(
-    name: str, folder: Path = RECIPES, params: Path = PARAMS, previous: Path = PREVIOUS
-) -> None:
+def use_recipe(name: str, folder: Path = RECIPES, params: Path = PARAMS) -> None:
     """Write a recipe's values into params.yaml, with comments and with the used sections first.
 
     A params.yaml that holds no recipe's values, or has comments of the user's, is first copied to
@@ -91,12 +88,13 @@ def use_recipe(
     Raises:
         UserError: there is no such recipe, or it does not fit the schema.
     """
-    from dvc.utils.serialize import dumps_yaml
+    from dvc.utils.serialize import dumps_yaml, parse_yaml_for_update
 
     from losh.core.params.write import as_dvc_writes
 
-    document = read_recipe(TEMPLATE, folder)
-    values, changes = with_defaults(read_recipe(name, folder), name)
+    parse = partial(parse_yaml_for_update, path="a recipe")  # keeps comments and numbers' forms
+    document = read_recipe(TEMPLATE, folder, parse)
+    values, changes = with_defaults(read_recipe(name, folder, parse), name)
     if changes:
         print(f"note: recipe {name} has an earlier format ({'; '.join(changes)})", file=sys.stderr)
     if name != TEMPLATE:
@@ -105,7 +103,7 @@ def use_recipe(
     text = sort_sections(text, check_params(parse_yaml(text), f"recipe {name}"))
     saved = ""
     if params.exists() and (not _is_a_recipe(params, folder) or _has_own_comments(params, folder)):
-        saved = f" (before: {keep_copy(params, previous)})"
+        saved = f" (before: {keep_copy(params)})"
     with atomic_write(params) as part:
         part.write_text(text, encoding="utf-8")
     print(f"{params} now holds the recipe {name}{saved}. Next: `dvc repro`")
@@ -115,15 +113,16 @@ def recipe_values(name: str, folder: Path = RECIPES) -> dict[str, Any]:
     """Return the values that `use_recipe` writes into params.yaml."""
     whole = read_yaml(folder / f"{TEMPLATE}.yaml")
     if name != TEMPLATE:
-        merge(whole, with_defaults(read_recipe(name, folder, parse_yaml), name)[0])
+        merge(whole, with_defaults(read_recipe(name, folder), name)[0])
     return whole
 
 
-def keep_copy(params: Path, previous: Path) -> Path:
-    """Copy a file to `previous`, with a number where that exists; return the copy's path."""
+def keep_copy(file: Path) -> Path:
+    """Copy NAME.yaml to NAME.previous.yaml, with a number where that exists; return the copy."""
+    previous = file.with_stem(f"{file.stem}.previous")
     numbered = (previous.with_stem(f"{previous.stem}.{n}") for n in count(2))
     free = next(path for path in chain([previous], numbered) if not path.exists())
-    return shutil.copyfile(params, free)
+    return shutil.copyfile(file, free)
 
 
 def with_defaults(recipe: dict[str, Any], name: str) -> tuple[dict[str, Any], list[str]]:
@@ -180,12 +179,9 @@ def _comments(text: str) -> set[str]:
 
 
 def read_recipe(
-    name: str, folder: Path = RECIPES, parse: Callable[[str], Any] | None = None
+    name: str, folder: Path = RECIPES, parse: Callable[[str], Any] = parse_yaml
 ) -> dict[str, Any]:
     """Read the recipe's values, with those of the recipe that its key `base` names.
-
-    Args:
-        parse: reads YAML; None: keeps comments and how numbers are written.
 
     Raises:
         UserError: there is no such recipe, it is not a YAML mapping, or it is its own base.
@@ -200,7 +196,7 @@ def read_recipe(
         if not isinstance(values, dict):
             raise UserError(f"{path} names no parameters", "Write them as in params.yaml")
         if parse is not parse_yaml:
-            values = (parse or _parsed)(read_text(path))
+            values = parse(read_text(path))
         recipes[str(base)] = values
         base = values.pop("base", None)
     merged, *others = reversed(recipes.values())
@@ -218,13 +214,6 @@ def _find(name: str, folder: Path) -> Path:
     close = difflib.get_close_matches(name, recipe_files(folder), n=3, cutoff=0.4)
     meant = f"Did you mean {' or '.join(close)}? " if close else ""
     raise UserError(f"there is no recipe {excerpt(name)}", f"{meant}`losh recipe` lists all")
-
-
-def _parsed(text: str) -> Any:
-    """Parse YAML, keeping comments and how numbers are written."""
-    from dvc.utils.serialize import parse_yaml_for_update
-
-    return parse_yaml_for_update(text, "a recipe")
 
 
 def merge(into: Any, values: dict[str, Any]) -> None:
