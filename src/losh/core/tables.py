@@ -143,22 +143,16 @@ def _misread(line: int, text: str) -> tuple[int, str]:
 
 
 def _read(path: Path) -> tuple[str, Table]:
-    table = Table()
     try:
         data = read_limited(path, MAX_TEXT_BYTES)
-        if max(data.count(b"\n"), data.count(b"\r")) > MAX_LINES:
-            return "", Table(faults=[(0, f"is above the limit of {MAX_LINES:,} lines")])
-        return _decode(data, table), table
     except UserError as error:
         return "", Table(faults=[(0, error.what.removeprefix(f"{path} "))])
     except OSError as error:
         return "", Table(faults=[(0, f"cannot be read ({reason(error)})")])
-
-
-def _decode(data: bytes, table: Table) -> str:
+    if max(data.count(b"\n"), data.count(b"\r")) > MAX_LINES:
+        return "", Table(faults=[(0, f"is above the limit of {MAX_LINES:,} lines")])
     if data.startswith(WORKBOOKS):
-        table.faults.append((0, f"is a workbook; {SAVE_AGAIN}"))
-        return ""
+        return "", Table(faults=[(0, f"is a workbook; {SAVE_AGAIN}")])
     guess = chardet.detect(
         data,
         max_bytes=MAX_TEXT_BYTES,
@@ -171,10 +165,8 @@ def _decode(data: bytes, table: Table) -> str:
         text = data.decode(encoding)
     except UnicodeDecodeError as error:
         line = len(error.object[: error.start + 1].splitlines())
-        table.faults.append((line, f"is not UTF-8; {SAVE_AGAIN}"))
-        return ""
-    table.is_guessed = not encoding.startswith("utf-") and not text.isascii()
-    return text
+        return "", Table(faults=[(line, f"is not UTF-8; {SAVE_AGAIN}")])
+    return text, Table(is_guessed=not encoding.startswith("utf-") and not text.isascii())
 
 
 def _find_header(lines: list[str], separators: str, required: Sequence[str], table: Table) -> int:
