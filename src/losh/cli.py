@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable
 from functools import partial
 from pkgutil import resolve_name
-from typing import Annotated, Any, NoReturn
+from typing import Annotated, Any
 
 import typer
 
@@ -19,6 +19,7 @@ from losh.commands import repeat_options, warn_of_other_code
 from losh.commands.ablation_app import app as ablation
 from losh.commands.app import app as workflow_commands
 from losh.core.runtime.plugin import has_tool, plugin
+from losh.core.runtime.stopping import exit_by_signal, handling
 from losh.core.stage.startup import tune_process
 from losh.errors import UserError, friendly, reason
 
@@ -38,6 +39,7 @@ SIGNALLED = 128  # plus the signal's number: the exit status of a process that i
 
 
 @friendly
+@handling([signal.SIGTERM], exit_by_signal)
 def main(arguments: list[str] | None = None) -> None:
     """Run the command line; Ctrl-C and a closed pipe end it quietly."""
     is_ascii = sys.getfilesystemencoding() == "ascii" and os.environ.get("PYTHONUTF8") != "1"
@@ -46,7 +48,6 @@ def main(arguments: list[str] | None = None) -> None:
         changed = {"PYTHONIOENCODING": "ascii", **os.environ, "PYTHONUTF8": "1"}
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], changed)
     tune_process()
-    previous = signal.signal(signal.SIGTERM, _terminated)
     report = sys.unraisablehook
     sys.unraisablehook = partial(_interrupt_again, report)
     if isinstance(sys.stdout, io.TextIOWrapper):  # the locale may lack a letter of a name
@@ -74,14 +75,9 @@ def main(arguments: list[str] | None = None) -> None:
             "Use a UTF-8 locale (or set PYTHONUTF8=1), and file names in UTF-8",
         ) from None
     finally:
-        signal.signal(signal.SIGTERM, previous)
         sys.unraisablehook = report
     if status:
         raise SystemExit(status)
-
-
-def _terminated(number: int, _: object) -> NoReturn:
-    raise SystemExit(SIGNALLED + number)  # as Ctrl-C: nothing half-written stays
 
 
 def _interrupt_again(report: Callable[[Any], object], unraisable: Any) -> None:

@@ -2,13 +2,13 @@
 
 import signal
 import subprocess
-import sys
 import threading
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 
 import psutil
+
+from losh.core.runtime.stopping import exit_by_signal, handling
 
 _PATIENCE = 120.0
 """Seconds that a training gets to save its state."""
@@ -23,7 +23,10 @@ def run_with_children(command: list[str]) -> int:
     SIGTERM, and is waited for. The command then gets SIGINT: DVC gives the workspace back if it
     is just stashing it, and removes an experiment's copy.
     """
-    with _hangup_exits(), subprocess.Popen(command, close_fds=False) as process:
+    is_main = threading.current_thread() is threading.main_thread()
+    is_free = signal.getsignal(signal.SIGHUP) == signal.SIG_DFL  # not under nohup
+    hangup = [signal.SIGHUP] if is_main and is_free else []
+    with handling(hangup, exit_by_signal), subprocess.Popen(command, close_fds=False) as process:
         try:
             return process.wait()
         except KeyboardInterrupt:  # a terminal has sent it to all of them
@@ -44,18 +47,6 @@ def run_with_children(command: list[str]) -> int:
                         _end_children(psutil.Process(process.pid))
             finally:
                 process.kill()
-
-
-@contextmanager
-def _hangup_exits() -> Iterator[None]:
-    is_main = threading.current_thread() is threading.main_thread()
-    if handles := is_main and signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
-        signal.signal(signal.SIGHUP, lambda number, _: sys.exit(128 + number))
-    try:
-        yield
-    finally:
-        if handles:
-            signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
 
 def _end_children(parent: psutil.Process) -> None:

@@ -35,7 +35,7 @@ from losh.core.runtime.machine import (
     seconds,
     whole_number,
 )
-from losh.core.runtime.stopping import KILLED, SIGNALS, Stopped, StopRequest, say_stopped
+from losh.core.runtime.stopping import KILLED, SIGNALS, Stopped, StopRequest, handling, say_stopped
 from losh.core.runtime.timing import recorded
 from losh.errors import AFTER_A_KILL, AFTER_A_STALL, UserError, failure_line, first_line
 
@@ -325,9 +325,8 @@ def _launch_once(work: Callable[[], object], count: int) -> bool:
             if child.pid:
                 os.kill(child.pid, number)
 
-    before = {number: signal.signal(number, pass_on) for number in SIGNALS}
     has_explained = mp.get_context("spawn").RawValue("b")
-    with tempfile.TemporaryDirectory() as folder:
+    with handling(SIGNALS, pass_on), tempfile.TemporaryDirectory() as folder:
         # No queue, whose semaphores a killed launcher would leak; no file, for a disk may be full.
         received, errors = mp.Pipe(duplex=False)
         os.environ[RENDEZVOUS] = f"file://{folder}/rendezvous"
@@ -359,9 +358,6 @@ def _launch_once(work: Callable[[], object], count: int) -> bool:
                 raise  # with the process's traceback
             code = error.exit_code
             raise SystemExit(code if code >= 0 else 128 - code) from None
-        finally:
-            for number, handler in before.items():
-                signal.signal(number, handler)
     return True
 
 

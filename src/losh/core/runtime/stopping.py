@@ -4,9 +4,9 @@ import os
 import signal
 import sys
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from typing import Any, NoReturn
 
 LINE = "stopped by Ctrl-C; finished work is kept, and the same command goes on"
 KILLED = "stopped without saving; the same command resumes from the last save"
@@ -41,8 +41,7 @@ class StopRequest:
         if self._since is None:
             self.signal, self._since = number, time.monotonic()
 
-    @contextmanager
-    def noted(self) -> Iterator[None]:
+    def noted(self) -> AbstractContextManager[None]:
         """Note signals during the block. A second one ends a process that has no launcher."""
 
         def note(number: int, _: object) -> None:
@@ -51,12 +50,23 @@ class StopRequest:
                 os.write(2, f"\n{KILLED}\n".encode())
                 raise SystemExit(128 + self.signal)
 
-        before = {number: signal.signal(number, note) for number in SIGNALS}
-        try:
-            yield
-        finally:
-            for number, handler in before.items():
-                signal.signal(number, handler)
+        return handling(SIGNALS, note)
+
+
+@contextmanager
+def handling(numbers: Iterable[int], handler: Callable[[int, Any], object]) -> Iterator[None]:
+    """Give these signals a handler during the block."""
+    before = {number: signal.signal(number, handler) for number in numbers}
+    try:
+        yield
+    finally:
+        for number, earlier in before.items():
+            signal.signal(number, earlier)
+
+
+def exit_by_signal(number: int, _: object) -> NoReturn:
+    """Handle a signal by a SystemExit, so that nothing half-written stays."""
+    raise SystemExit(128 + number)
 
 
 def handle_ctrl_c() -> None:
