@@ -92,8 +92,8 @@ def _remedy(error: BaseException) -> str:
     return "Check the name and the network, or name a folder or file that you have"
 
 
-def fetch(name: str, file: str) -> Path:
-    """Return a file of a repository, from the cache or else from the hub.
+def fetch(name: str, file: str, offline: bool = False) -> Path:
+    """Return a file of a repository, from the cache or else, unless `offline`, from the hub.
 
     Its folder's name is the commit.
 
@@ -107,7 +107,10 @@ def fetch(name: str, file: str) -> Path:
 
     repository, _, revision = name.partition("@")
     with explained(name), download_bar(repository) as bar:
-        return Path(hf_hub_download(repository, file, revision=revision or None, tqdm_class=bar))
+        path = hf_hub_download(
+            repository, file, revision=revision or None, local_files_only=offline, tqdm_class=bar
+        )
+    return Path(path)
 
 
 def snapshot(name: str) -> Path | None:

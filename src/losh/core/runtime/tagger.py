@@ -16,8 +16,7 @@ from typing import TYPE_CHECKING
 
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hashes import sha256_of
-from losh.core.runtime.hub import explained
-from losh.core.runtime.progress import download_bar
+from losh.core.runtime.hub import fetch
 from losh.errors import UserError, first_line, friendly
 
 if TYPE_CHECKING:
@@ -72,7 +71,7 @@ def fetch_tagger() -> Path:
     if folder := find_tagger():
         return folder
     try:
-        return _from_hub(cached=False)
+        return _from_hub(offline=False)
     except UserError as error:
         what = f"spaCy's English model is not installed, and {error.what}"
         raise NoTagger(what, ADVICE) from error
@@ -101,7 +100,7 @@ def find_tagger() -> Path | None:
         if spec and spec.origin and (folder := _model_in(Path(spec.origin).parent)):
             return folder
     with suppress(UserError):
-        return _from_hub(cached=True)
+        return _from_hub(offline=True)
     return None
 
 
@@ -111,15 +110,10 @@ def _model_in(folder: Path) -> Path | None:
     return next((path.parent for path in taggers if path.with_name("config.cfg").is_file()), None)
 
 
-def _from_hub(cached: bool) -> Path:
-    from huggingface_hub import hf_hub_download
-
+def _from_hub(offline: bool) -> Path:
     # File by file, so that an interrupted download does not pass for a model.
-    paths = []
-    for name in FILES:
-        with explained(HUB), download_bar(HUB) as bar:
-            paths.append(hf_hub_download(HUB, name, local_files_only=cached, tqdm_class=bar))
-    return Path(paths[0]).parent
+    paths = [fetch(HUB, name, offline) for name in FILES]
+    return paths[0].parent
 
 
 if __name__ == "__main__":
