@@ -8,16 +8,17 @@ the stage runs.
 
 import json
 import os
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from losh.core.dotted import ABSENT, edits, value_at
+from losh.core.dotted import value_at
 from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode
 from losh.core.reuse.dvc_files import (
     cached_file,
     dvc_cache,
+    locked_params,
     locked_stages,
     md5_of,
     project_params,
@@ -25,7 +26,6 @@ from losh.core.reuse.dvc_files import (
     write_to_cache,
 )
 from losh.core.runtime.git import text_at
-from losh.core.runtime.layout import PARAMS
 
 Run = dict[str, Any]
 """A stage as dvc.lock has it: cmd, deps, params and outs."""
@@ -63,16 +63,9 @@ def cached_runs() -> list[Path]:
     return sorted(files, key=lambda path: path.stat().st_mtime_ns, reverse=True)
 
 
-def has_params(run: Run, values: dict[str, Any], but: Collection[str] = ()) -> bool:
-    """Whether a run agrees with these values of params.yaml, except in the dotted keys `but`."""
-    then, now = (one.get("params", {}).get(PARAMS.name) for one in (run, _with_params(run, values)))
-    return all(key in but and old is not ABSENT for key, old, _ in edits("", then, now))
-
-
-def _with_params(run: Run, values: dict[str, Any]) -> Run:
-    if not (keys := run.get("params", {}).get(PARAMS.name)):
-        return run
-    return run | {"params": run["params"] | {PARAMS.name: {k: value_at(values, k) for k in keys}}}
+def has_params(run: Run, values: dict[str, Any]) -> bool:
+    """Whether a run agrees with these values of params.yaml."""
+    return all(value_at(values, key) == then for key, then in locked_params(run).items())
 
 
 def _hash_of_dep(dep: str, files: dict[str, Path]) -> str:

@@ -80,7 +80,8 @@ class VideoCache:
         if reused := total - count:
             say_reused(f"{self.stage}@{self.dataset}", f"{reused} of {total} {unit}s")
         title = f"{self.stage.rpartition('_')[2]} {self.dataset}"
-        finish = partial(_finish_items, work, self._added.after_item)
+        # An output that nobody deletes, as under Slurm, is too slow to list for every item.
+        finish = partial(_finish_items, work, None if self._added.before else self._added)
         with (
             Progress(desc=title, total=count, unit=unit, disable=not count) as bar,
             map_parts(finish, missing, requirements) as computed,
@@ -105,12 +106,13 @@ class VideoCache:
 
 def _finish_items(
     work: Callable[[Sequence[Task]], Iterable[Any]],
-    after_item: Callable[[], object],
+    added: "_AddedFiles | None",
     tasks: Sequence[Task],
 ) -> list[Any]:
     results = []
     for task, result in zip(tasks, work(tasks), strict=True):
-        after_item()
+        if added:
+            added.note_first()
         results.append(result if isinstance(result, str) else write_item(task.target, result))
     return results
 
@@ -179,14 +181,13 @@ def settings_mark(stage: str, section: Section, dataset: str = "") -> str:
     return key.digest(section.model_dump(exclude=key.exempt))
 
 
-def _nothing() -> None:
-    pass
-
-
 class _AddedFiles:
     """Notes the files that edited code writes into a stage's output while it makes items.
 
     Reusing an item does not write them again. So the items are removed if a noted file is gone.
+
+    Attributes:
+        before: the output's files at the start, with their times.
     """
 
     def __init__(self, out: Path, items: Path, mark: str) -> None:
@@ -196,24 +197,19 @@ class _AddedFiles:
             print(f"note: {out} is computed anew, because reuse would not write {gone[0]} again")
             prune(items, keep={path.name for path in items.iterdir() if mark not in path.name})
             self._record.unlink()
-        self._before = self._times()
+        self.before = self._times()
 
     def note(self) -> None:
         """Record the files that were written since."""
-        if new := dict(self._times().items() - self._before.items()):
+        if new := dict(self._times().items() - self.before.items()):
             write_item(self._record, sorted({*self._noted(), *new}))
 
     def paths(self) -> set[Path]:
         """Return the absolute paths of all noted files."""
         return {self._out / name for name in self._noted()}
 
-    @property
-    def after_item(self) -> Callable[[], object]:
-        """What a worker calls after each item, so that a killed run has noted the first file."""
-        # An output that nobody deletes, as under Slurm, is too slow to list for every item.
-        return _nothing if self._before else self._note_first
-
-    def _note_first(self) -> None:
+    def note_first(self) -> None:
+        """As `note`, if nothing is recorded yet: after each item, so that a killed run has one."""
         if not self._record.exists():
             self.note()
 

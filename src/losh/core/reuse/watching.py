@@ -75,8 +75,12 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
         return
     note_experiment()
     is_main, own = os.environ.get("RANK", "0") == "0", f"{stage}@{dataset}" if dataset else stage
-    if is_main and "DVC_STAGE" not in os.environ:
-        _note_outdated(own)
+    if is_main and "DVC_STAGE" not in os.environ and (earlier := outdated_before(own)):
+        print(
+            f"warning: {own} may read old data, since earlier stages are out of date: "
+            f"{', '.join(earlier)}. `dvc repro {own}` runs them first",
+            flush=True,
+        )
     code, environment = StageCode.as_checked(stage, values), dict(os.environ)
     before, reporting = _inputs_of(code, dataset, values), code.reporting()
     with unrecorded():
@@ -108,16 +112,6 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
         require_tracked(unlisted)
     if (digest := f"{CODE_DIGESTS}/{stage}.json") in entry.deps:
         _update_digest(code, Path(digest))
-
-
-def _note_outdated(stage: str) -> None:
-    """Tell a user who runs a stage's script without DVC that its data may be old."""
-    if earlier := outdated_before(stage):
-        print(
-            f"warning: {stage} may read old data, since earlier stages are out of date: "
-            f"{', '.join(earlier)}. `dvc repro {stage}` runs them first",
-            flush=True,
-        )
 
 
 def _update_digest(code: StageCode, path: Path) -> None:

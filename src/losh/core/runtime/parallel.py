@@ -14,7 +14,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import CancelledError, ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from importlib.metadata import version
@@ -74,15 +74,13 @@ class WorkerRequirements:
     """GB per process: limits the number of processes, but not below one per GPU."""
 
 
-@contextmanager
 def map_items(
     work: Callable[[Item], Result],
     items: Sequence[Item],
     requirements: WorkerRequirements | None = None,
-) -> Iterator[Iterator[Result]]:
-    """Yield an iterator of `work` of each item, in order; see `map_parts`."""
-    with map_parts(partial(_one_by_one, work), items, requirements) as results:
-        yield results
+) -> AbstractContextManager[Iterator[Result]]:
+    """As `map_parts`, for a `work` that takes one item."""
+    return map_parts(partial(_one_by_one, work), items, requirements)
 
 
 def _one_by_one(work: Callable[[Item], Result], part: Sequence[Item]) -> list[Result]:
