@@ -17,6 +17,7 @@ from losh.experiments.ablation.rows import SEED, plan
 from losh.experiments.ablation.show import show
 from losh.experiments.model_file import experiment_model
 from losh.experiments.runs import Experiment
+from losh.train.short_texts import SHORTENED
 
 RAW = shipped(datasets={"mine": {"kind": "folder"}}, train__datasets=["mine"])
 GAINS = {"looks": 0.2, "a|$_$": -0.1}
@@ -53,7 +54,7 @@ def shown(tmp_path, monkeypatch, capsys):
                 scores[f"sets.{key}.mean_iou"] = 0.5 + x * gain
                 scores[f"sets.{key}.right_object"] = 0.5 + x * gain / 2
             about = name, "success", "main", flat(RAW) | row, {"mine": scores}, name, "0123456"
-            runs.append(Experiment(*about, shortened=shortened if gain else None))
+            runs.append(Experiment(*about, training={SHORTENED: shortened} if gain else {}))
         found = runs if is_here else []
         monkeypatch.setattr("losh.experiments.ablation.show.read_experiments", lambda **_: found)
         show()

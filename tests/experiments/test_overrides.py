@@ -6,7 +6,7 @@ import pytest
 import yaml
 from dvc.utils.hydra import apply_overrides
 
-from losh.experiments.overrides import overrides
+from losh.experiments.runs import overrides
 
 
 def test_dvc_turns_the_present_values_into_the_wanted_ones(tmp_path):

@@ -20,7 +20,7 @@ def test_probe_finds_a_model_that_follows_the_action(tmp_path, monkeypatch):
     Path("params.yaml").write_text(WHOLE_PARAMS.read_text())
     data, shapes = Path("data"), TINY_SHAPES | {"train_videos": 1, "test_videos": 3}
     store_dataset(tmp_path, data, "d", MovingShapesParams(**shapes))
-    swaps = probe.find_swaps(FrameStore(data / "frames/d"), data, "d")
+    swaps = probe.find_swaps(FrameStore(data / "frames/d"), "d")
     others = {(s.video, s.instance, swap.text): swap.other for s, _, swap in swaps}
 
     class Follower:

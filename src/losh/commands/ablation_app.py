@@ -29,10 +29,9 @@ def queue(
 ) -> None:
     """Queue the missing and failed rows as experiments; `dvc queue start` runs them."""
     require_repository("losh ablation")
-    from losh.experiments.ablation.rows import queue as later
-    from losh.experiments.ablation.rows import run_here
+    from losh.experiments.ablation.rows import queue as run
 
-    (run_here if now else later)(seeds or [0], changes or [], base, rows)
+    run(seeds or [0], changes or [], base, rows, now)
 
 
 @app.command()

@@ -20,6 +20,7 @@ from losh.core.reuse.run_cache import Run, cached_runs, has_params
 from losh.core.runtime.git import git
 from losh.core.runtime.layout import PARAMS, SCRATCH
 from losh.errors import UserError
+from losh.experiments.references import project_prefix
 from losh.train.saved_runs import LAST
 
 _HASH = re.compile(r"\b[0-9a-f]{32}\b(?:\.dir)?")
@@ -124,7 +125,7 @@ def _is_here(out: dict[str, str]) -> bool:
 def _checkouts() -> set[Path]:
     """Return this checkout, git's worktrees, and those that are known to share the cache."""
     listed = _ask(Path(), ["worktree", "list", "--porcelain"])
-    below = _ask(Path(), ["rev-parse", "--show-prefix"]).strip()
+    below = project_prefix()
     trees = {Path(path, below) for path in re.findall("^worktree (.*)", listed, re.MULTILINE)}
     return {one for one in {Path.cwd(), *trees, *noted_checkouts()} if (one / ".dvc").is_dir()}
 

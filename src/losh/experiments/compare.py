@@ -15,10 +15,16 @@ from losh.core.reuse.dvc_files import project_params
 from losh.errors import some_of
 from losh.evaluate.bootstrap import has_few_clips, paired_intervals
 from losh.evaluate.mask_metrics import MASK_METRICS
-from losh.experiments.overrides import overrides
-from losh.experiments.runs import CHOICES, SCORES, Experiment, read_experiments, sample_table
+from losh.experiments.runs import (
+    CHOICES,
+    SCORES,
+    Experiment,
+    overrides,
+    read_experiments,
+    sample_table,
+)
 from losh.report.comparability import OTHER_SAMPLES
-from losh.report.scores import as_text
+from losh.report.scores import as_text, code_changes, dropped_start
 
 PAIRED = ("j_and_f", "per_expression.mean.j_and_f", "mean_iou")
 """The first of these scores that two runs have gets a paired interval."""
@@ -108,8 +114,8 @@ def _notes(entry: Experiment, start: Experiment | None) -> Iterator[str]:
     if len(entry.code) > NAMED:
         yield f"{name}: the changed source files are {', '.join(entry.code)}"
     yield from (f"{name}: {remark}" for remark in entry.remarks)
-    if entry.dropped_start:
-        yield f"{name}: {entry.dropped_start}. Compare it with a run of `-S train.start_from=null`"
+    if dropped := dropped_start(entry.training):
+        yield f"{name}: {dropped}. Compare it with a run of `-S train.start_from=null`"
 
 
 def _way_to_score(entry: Experiment) -> str:
@@ -167,36 +173,39 @@ def _baseline_note(experiments: list[Experiment]) -> str:
 
 def _experiment_table(experiments: list[Experiment], width: int) -> str:
     """Make the table, at most `width` characters wide where names and scores leave room."""
-    rows = []
-    for entry in experiments:
-        for row in _rows(entry, _changes(entry, _start_of(entry, experiments))):
-            if caveat := " and ".join(_unlike(entry, row["dataset"], experiments)):
-                row["changed"] = f"{row['changed']} ({caveat})".strip()
-            rows.append(row)
-    scores = [key for key in SCORES if any(key in row["scores"] for row in rows)]
-    several = len({row["dataset"] for row in rows if row["dataset"]}) > 1
-    head = ["experiment", "changed", *(["dataset"] if several else [])]
-    head += [SCORES[key] for key in scores] or ["state"]
-    body = [
-        [row["name"], row["changed"], *([row["dataset"]] if several else [])]
-        + [_score(row, key) for key in scores or [""]]
-        for row in rows
-    ]
-    if any(row["parameters"] for row in rows):
-        head.append("params")
-        for line, row in zip(body, rows, strict=True):
-            line.append(f"{row['parameters'] / 1e6:.3f} M" if row["parameters"] else "")
-    others = sum(
-        max(len(line[i]) for line in [head, *body]) for i in range(len(head)) if i != 1
-    ) + 2 * (len(head) - 1)
-    room = max(NARROWEST, width - others)
-    for line in body:
-        line[1] = "\n".join(textwrap.wrap(line[1], room, break_on_hyphens=False))
+    scored = {key for entry in experiments for scores in entry.scores.values() for key in scores}
+    keys = [key for key in SCORES if key in scored]
+    headings = [SCORES[key] for key in keys] or ["state"]
+    head = ["experiment", "changed", "dataset", *headings, "params"]
+    body = [row for entry in experiments for row in _rows(entry, experiments, keys)]
+    has_datasets = len({row[2] for row in body} - {""}) > 1
+    has_counts = any(row[-1] for row in body)
+    for row in (head, *body):
+        if not has_counts:
+            del row[-1]
+        if not has_datasets:
+            del row[2]
+    widths = [max(map(len, column)) + 2 for column in zip(head, *body, strict=True)]
+    room = max(NARROWEST, width - sum(widths) + widths[1])
+    for row in body:
+        row[1] = "\n".join(textwrap.wrap(row[1], room, break_on_hyphens=False))
     return tabulate(body, head, tablefmt="simple", disable_numparse=True)
 
 
-def _score(row: dict[str, Any], key: str) -> str:
-    return f"{row['scores'][key]:.3f}" if key in row["scores"] else row["state"]
+def _rows(entry: Experiment, experiments: list[Experiment], keys: list[str]) -> Iterator[list[str]]:
+    """Yield a row for each dataset; the first has what they share. A state stands for no score."""
+    name, changed = entry.name, _changes(entry, _start_of(entry, experiments))
+    count = (entry.training.get("parameters") or {}).get("all")
+    size = f"{count / 1e6:.3f} M" if count else ""
+    for part in [*entry.scores, *entry.outdated] or [""]:
+        scores, state = entry.scores.get(part, {}), "" if entry.state == "success" else entry.state
+        if part in entry.outdated:
+            state = "unscored"
+        cells = [f"{scores[key]:.3f}" if key in scores else state for key in keys] or [state]
+        if caveat := " and ".join(_unlike(entry, part, experiments)):
+            changed = f"{changed} ({caveat})".strip()
+        yield [name, changed, part, *cells, size]
+        name = changed = size = ""
 
 
 def _changes(entry: Experiment, start: Experiment | None) -> str:
@@ -209,27 +218,13 @@ def _changes(entry: Experiment, start: Experiment | None) -> str:
     ]
     if entry.code:
         words.append(some_of(entry.code))
-    if entry.is_resumed:
+    if code_changes(entry.training):
         words.append("(resumed across an edit)")
     if entry.is_given:
         words.append("(given masks)")
-    return " ".join([*words, *(["(no embedded start)"] if entry.dropped_start else [])])
+    return " ".join([*words, *(["(no embedded start)"] if dropped_start(entry.training) else [])])
 
 
 def _changed_keys(entry: Experiment, start: Experiment | None) -> list[str]:
     before, now = start.params if start else {}, entry.params
     return [key for key in now | before if before.get(key, ...) != now.get(key, ...)]
-
-
-def _rows(entry: Experiment, changed: str) -> list[dict[str, Any]]:
-    state = "" if entry.state == "success" else entry.state
-    parts = [(name, scores, state) for name, scores in entry.scores.items()]
-    parts += [(name, {}, "unscored") for name in entry.outdated]
-    rows: list[dict[str, Any]] = [
-        {"name": entry.name, "changed": changed, "dataset": name, "scores": scores, "state": state}
-        for name, scores, state in parts or [("", {}, state)]
-    ]
-    rows[0]["parameters"] = entry.parameters
-    for row in rows[1:]:
-        row["name"] = row["changed"] = row["parameters"] = ""
-    return rows

@@ -19,6 +19,7 @@ from losh.core.runtime.git import git
 from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.layout import PACKAGE, SOURCE
 from losh.errors import UserError
+from losh.experiments.references import project_prefix
 from losh.report.control import BASE, RULE, params_digest
 
 _MARK = "losh ablation "
@@ -81,7 +82,7 @@ class Origin:
             for name, one in params.datasets.items()
             if not isinstance(one, MovingShapesParams)
         }
-        return cls(_prefix(), files, datasets, trees)
+        return cls(project_prefix(), files, datasets, trees)
 
     @property
     def message(self) -> str:
@@ -120,15 +121,11 @@ class Origin:
         One that does not say is another project's if that changed, and this one has no new scores.
         """
         if self.project is not None:
-            return self.project != _prefix()
+            return self.project != project_prefix()
         listed = git(Path(), "diff", "--name-only", "--no-relative", "-z", start, rev, "--") or ""
         locks = {name for name in listed.split("\0") if Path(name).name == "dvc.lock"}
-        own = f"{_prefix()}dvc.lock" if locks else ""
+        own = f"{project_prefix()}dvc.lock" if locks else ""
         return bool(locks - {own}) and not (is_scored and own in locks)
-
-
-def _prefix() -> str:
-    return (git(Path(), "rev-parse", "--show-prefix") or "").rstrip("\n")
 
 
 def _workspace_trees() -> list[str]:

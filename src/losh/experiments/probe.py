@@ -27,6 +27,7 @@ from losh.inference.factory import make_segmenter
 from losh.inference.options import Options
 from losh.inference.segmenter import SampleSet, Segmenter
 
+DATA, OUT = Path("data"), Path("metrics/probe.json")
 MEASURES = [
     *("own_before", "own_after", "other_before", "other_after"),
     *("changed", "changed_reworded", "follows"),
@@ -42,13 +43,7 @@ Swaps = list[tuple[Sample, str, Swap]]
 """Samples, each with its kind and its swap."""
 
 
-def probe(
-    models: list[str],
-    dataset: str,
-    params: EvaluateParams,
-    root: Path = Path("data"),
-    metrics: Path = Path("metrics"),
-) -> dict[str, Any]:
+def probe(models: list[str], dataset: str, params: EvaluateParams) -> None:
     """Probe models on a MovingShapes dataset, print a table and write metrics/probe.json.
 
     Args:
@@ -57,16 +52,16 @@ def probe(
     Raises:
         UserError: the dataset has no sentence to swap, or a model is missing.
     """
-    store = FrameStore(root / "frames" / dataset)
-    swaps = find_swaps(store, root, dataset)
+    store = FrameStore(DATA / "frames" / dataset)
+    swaps = find_swaps(store, dataset)
     chosen = params.model_dump(include={option.name for option in fields(Options)})
     options = Options(store.index["protocol"], own_text=False, **chosen)
     results = {}
     for model in models or [str(DEFAULT_MODEL)]:
         with TemporaryDirectory() as folder:
             segmenter = make_segmenter(_model_file(model, Path(folder)), pick_device(), options)
-            results[model] = rounded(_summary(_measure(segmenter, store, root, swaps)))
-    write_json(metrics / "probe.json", {"dataset": dataset, "rule": params.rule, "models": results})
+            results[model] = rounded(_summary(_measure(segmenter, store, swaps)))
+    write_json(OUT, {"dataset": dataset, "rule": params.rule, "models": results})
     lines = [
         [model, kind, row["samples"], *(f"{row[name]:.3f}" for name in MEASURES)]
         for model, kinds in results.items()
@@ -74,17 +69,16 @@ def probe(
     ]
     head = ["model", "kind", "samples", *(name.replace("_", " ") for name in MEASURES)]
     print(tabulate(lines, head, tablefmt="github", disable_numparse=True))
-    return results
 
 
-def find_swaps(store: FrameStore, root: Path, dataset: str) -> Swaps:
+def find_swaps(store: FrameStore, dataset: str) -> Swaps:
     """Return the test samples whose action can be swapped.
 
     Raises:
         UserError: there is none.
     """
     truths = {video: read_truth(values) for video, values in store.index.get("scenes", {}).items()}
-    expressions = read_expressions(root / "short_text" / f"{dataset}.csv")
+    expressions = read_expressions(DATA / "short_text" / f"{dataset}.csv")
     swaps = []
     for sample in build_samples(store, expressions, train=False)[0] if truths else ():
         truth, number = truths[sample.video], int(sample.expression_id)
@@ -99,14 +93,14 @@ def find_swaps(store: FrameStore, root: Path, dataset: str) -> Swaps:
     return swaps
 
 
-def _measure(segmenter: Segmenter, store: FrameStore, root: Path, swaps: Swaps) -> pd.DataFrame:
+def _measure(segmenter: Segmenter, store: FrameStore, swaps: Swaps) -> pd.DataFrame:
     """Predict each sample in its three wordings; the short expression names no action and stays."""
     worded = [
         replace(sample, long=text, sample_id=f"{sample.sample_id} {n}")
         for sample, _, swap in swaps
         for n, text in enumerate((sample.long, swap.text, swap.reworded))
     ]
-    wanted = SampleSet(worded, store, root)
+    wanted = SampleSet(worded, store, DATA)
     predicted = Progress(segmenter.annotated_frames(wanted), "probe", len(worded), unit="sentence")
     masks = {sample.sample_id: found.masks[found.best].copy() for sample, found in predicted}
     rows = []

@@ -17,6 +17,11 @@ class Reference:
     """The commit that it was started from."""
 
 
+def project_prefix() -> str:
+    """Return the project's folder in its git repository, with a final slash; "" for the root."""
+    return (git(Path(), "rev-parse", "--show-prefix") or "").rstrip("\n")
+
+
 def references(root: Path = Path()) -> list[Reference]:
     """Return the saved experiments of a clone, the newest first; none where there is no git."""
     listed = git(

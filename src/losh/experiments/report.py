@@ -5,6 +5,8 @@ from contextlib import nullcontext, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import pandas as pd
+
 from losh.core.configuration import load_params
 from losh.core.dotted import flat
 from losh.core.media.stores import FrameStore
@@ -21,7 +23,6 @@ from losh.report.dataset import Case
 from losh.report.earlier import ComparedRun
 from losh.report.page import HERE, LISTS, PAGE, evaluated_datasets, write_report
 from losh.report.provenance import Provenance
-from losh.report.scores import Intervals
 
 
 def write_comparison(
@@ -46,8 +47,14 @@ def write_comparison(
     if not overwrite:
         require_replaceable(out)
     chosen, params = find_run(name), load_params()
-    paired = {dataset: paired_with(chosen, dataset) for dataset in evaluated_datasets(params)}
-    cases = _side_by_side(chosen, list(paired), show)
+    tables, paired = {}, {}
+    for dataset in evaluated_datasets(params):
+        ours, theirs = sample_table(dataset, "workspace"), sample_table(dataset, chosen.commit)
+        if ours is not None and theirs is not None:
+            scores = read_json(HERE.scores_of(dataset), f"dvc repro evaluate@{dataset}")
+            tables[dataset] = ours, theirs
+            paired[dataset] = paired_intervals(ours, theirs, flat(scores))
+    cases = _side_by_side(chosen, tables, show)
     try:
         write_report(params, out, chosen=chosen, paired=paired, side_by_side=cases)
         write_manifest(out)
@@ -81,32 +88,18 @@ def find_run(name: str) -> ComparedRun:
     raise UserError(f"no commit, branch, tag or experiment is called {name!r}", LISTS)
 
 
-def paired_with(chosen: ComparedRun, dataset: str) -> Intervals:
-    """Return the interval of each score's difference to `chosen`, paired over the same clips.
-
-    Empty where one side's table of samples is missing (neither in git nor in DVC's cache), or where
-    the tables hold other samples.
-    """
-    ours, theirs = sample_table(dataset, "workspace"), sample_table(dataset, chosen.commit)
-    if ours is None or theirs is None:
-        return {}
-    scores = read_json(HERE.scores_of(dataset), f"dvc repro evaluate@{dataset}")
-    return paired_intervals(ours, theirs, flat(scores))
-
-
 def _side_by_side(
-    chosen: ComparedRun, datasets: list[str], show: Sequence[str]
+    chosen: ComparedRun, tables: dict[str, tuple[pd.DataFrame, pd.DataFrame]], show: Sequence[str]
 ) -> dict[str, list[Case]]:
-    """Draw samples of each dataset for which both runs have written masks."""
+    """Draw samples of each dataset for which both runs have these tables, and written masks."""
     cases, unknown, example = {}, list(show), ""
     provenances = Provenance(), Provenance(chosen.commit)
-    for dataset in datasets:
+    for dataset, (ours, theirs) in tables.items():
         path = HERE.data / "evaluate" / dataset / MASKS_ZIP
         if not path.is_file() or any(one.outdated(dataset) for one in provenances):
             continue
-        ours, theirs = sample_table(dataset, "workspace"), sample_table(dataset, chosen.commit)
         masks, frames = cached_output(path, chosen.commit), HERE.data / "frames" / dataset
-        if ours is None or theirs is None or masks is None or not (show or frames.is_dir()):
+        if masks is None or not (show or frames.is_dir()):
             continue
         both = SideBySide(FrameStore(frames), ours, theirs)
         named = {name: both.named(name) for name in show}

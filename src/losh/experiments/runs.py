@@ -1,6 +1,7 @@
 """Run DVC, and read its experiments with their own parameters and scores."""
 
 import json
+import shlex
 import subprocess
 import sys
 from contextlib import suppress
@@ -10,7 +11,7 @@ from typing import Any
 
 import pandas as pd
 
-from losh.core.dotted import flat
+from losh.core.dotted import ABSENT, as_options, edits, flat
 from losh.core.params.no_effect import unread_keys
 from losh.core.runtime.children import run_with_children
 from losh.core.runtime.git import git
@@ -19,11 +20,10 @@ from losh.evaluate.bootstrap import read_table
 from losh.evaluate.main_scores import GIVEN, marks_of
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.experiments.identity import Origin
-from losh.experiments.references import references
+from losh.experiments.references import project_prefix, references
 from losh.report.comparability import RunData
 from losh.report.provenance import Provenance, changed_code
-from losh.report.scores import code_changes, dropped_start, partial_start, splits_of
-from losh.train.short_texts import SHORTENED
+from losh.report.scores import code_changes, partial_start, splits_of
 
 EVAL = "metrics/eval/"
 TRAINING = "metrics/train.json"
@@ -77,24 +77,18 @@ class Experiment:
     """Dataset with scores -> `Provenance.result`."""
     unread: dict[str, str] = field(default_factory=dict)
     """`unread_keys` of its parameters."""
-    dropped_start: str = ""
-    """`dropped_start` of the training that was scored."""
+    training: dict[str, Any] = field(default_factory=dict)
+    """metrics/train.json of the model that was scored."""
     code: list[str] = field(default_factory=list)
     """The source files that differ from those of `start`; for the workspace, of HEAD."""
-    parameters: int | None = None
-    """How many the scored model has."""
     is_given: bool = False
     """Whether given masks were scored, and no model."""
     remarks: list[str] = field(default_factory=list)
     """What else its metrics say that a reader of its scores must know."""
-    is_resumed: bool = False
-    """Whether the first steps of its training ran before an edit."""
     origin: Origin = field(default_factory=Origin)
     """Of an experiment; empty for commits and the workspace."""
     pid: int | None = None
     """Of the process that a worker of DVC's queue started for it."""
-    shortened: float | None = None
-    """The share of its training samples that short texts changed, if it read any."""
 
 
 def read_experiments(all_commits: bool = False) -> list[Experiment]:
@@ -151,6 +145,21 @@ def dvc(*arguments: str, shown: bool = False) -> str:
     return done.stdout or ""
 
 
+def overrides(present: dict[str, Any], wanted: dict[str, Any]) -> list[str]:
+    """Return the arguments of `dvc exp run` that turn one params.yaml's values into another's."""
+    removed, values = list[str](), dict[str, Any]()
+    for key, old, new in edits("", present, wanted):
+        is_section = isinstance(new, dict)
+        # Hydra cannot remove a null, which says as much as an absent key.
+        if old is not ABSENT and old is not None and (new is ABSENT or is_section):
+            removed += ["-S", f"~{key}"]
+        if is_section:
+            values |= flat(new, f"+{key}.")
+        elif new is not ABSENT:
+            values[f"+{key}" if old is ABSENT else key] = new
+    return [*removed, *shlex.split(as_options(values))]
+
+
 def cached_output(path: Path, rev: str) -> bytes | None:
     """Return a file of an experiment or commit, from Git or DVC's cache.
 
@@ -161,10 +170,8 @@ def cached_output(path: Path, rev: str) -> bytes | None:
     from dvc.scm import SCMError
     from dvc_data.index import DataIndexError
 
-    # DVC takes a revision's paths from git's root.
-    place = Path((git(Path(), "rev-parse", "--show-prefix") or "").strip()) / path
-    try:
-        return dvc.api.read(place.as_posix(), rev=rev, mode="rb")
+    try:  # DVC takes a revision's paths from git's root
+        return dvc.api.read(Path(project_prefix(), path).as_posix(), rev=rev, mode="rb")
     except (DvcException, SCMError, DataIndexError, OSError):
         return None
 
@@ -211,13 +218,10 @@ def _experiment(
         outdated,
         results={dataset: provenance.result(dataset) for dataset in of_runs},
         unread=unread_keys(params),
-        dropped_start=dropped_start(training),
+        training=training,
         code=changed_code("HEAD") if rev == "workspace" else changed_code(start, rev),
-        parameters=(training.get("parameters") or {}).get("all"),
         is_given=any(GIVEN in metrics[f"{EVAL}{dataset}.json"] for dataset in of_runs),
         remarks=[*remarks, *filter(None, [partial_start(training), code_changes(training)])],
-        is_resumed=bool(code_changes(training)),
-        shortened=training.get(SHORTENED),
     )
 
 

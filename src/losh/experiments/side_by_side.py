@@ -1,7 +1,6 @@
 """The masks of two runs on the same samples, at the frames' full size, for `losh report`."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
@@ -25,21 +24,15 @@ Shown = tuple[Any, int]
 """A row of the table of samples, and the index of a frame."""
 
 
-@dataclass
 class SideBySide:
-    """Chooses and draws samples of one dataset that both runs have scored."""
+    """Chooses and draws samples of one dataset, given both runs' tables of them (`read_table`)."""
 
-    store: FrameStore
-    ours: pd.DataFrame
-    theirs: pd.DataFrame
-    """The tables of samples (`read_table`)."""
-
-    def __post_init__(self) -> None:
-        self.names = MaskNames(self.store.index)
+    def __init__(self, store: FrameStore, ours: pd.DataFrame, theirs: pd.DataFrame) -> None:
+        self.store, self.names = store, MaskNames(store.index)
         keys = [*SAMPLE, "instance", "text"]
         ours, theirs = (
             table[keys].assign(quality=table["j_and_f"].fillna(table["iou"])).dropna()
-            for table in (self.ours, self.theirs)
+            for table in (ours, theirs)
         )
         self.rows = list(ours.merge(theirs, on=keys, suffixes=("", "_other")).itertuples())
 

@@ -6,15 +6,12 @@ In 0.15.0, `amounts` was such words too.
 
 import json
 import re
-from contextlib import suppress
 from typing import Any
 
 import pandas as pd
 
-from losh.core.configuration import check_params, parse_yaml
-from losh.core.dotted import with_values
-from losh.errors import UserError
-from losh.experiments.ablation.rows import _AMOUNTS, BASE, ROWS, SWITCHES
+from losh.core.configuration import parse_yaml
+from losh.experiments.ablation.rows import _AMOUNTS, BASE, ROWS, SWITCHES, valid_params
 
 _STARTED = ["base", "start", "changes"]
 _SHARED = {"parameters": _STARTED, "amounts": [*_STARTED, "row", "weights"]}
@@ -23,11 +20,12 @@ _SHARED = {"parameters": _STARTED, "amounts": [*_STARTED, "row", "weights"]}
 
 def guessed_params(line: pd.Series, start: dict[str, Any]) -> dict[str, Any]:
     """Guess a line's parameters from its commit's. `changes` does not list removed keys."""
-    params, parts = start | {BASE: line["base"]} | _values(line["changes"]), {*_parts(line["row"])}
-    with suppress(UserError):  # the parameters of an earlier release, or with a removed key
-        without = with_values({}, params | {SWITCHES["consistency"]: 0})
-        if not check_params(without).train.consistency_has_weights:
-            parts.discard("consistency")
+    params = start | {BASE: line["base"]} | _values(line["changes"])
+    parts = {*ROWS[line["row"]][0]} if line["row"] in ROWS else set()
+    # None for the parameters of an earlier release, or with a removed key.
+    without = valid_params(params | {SWITCHES["consistency"]: 0})
+    if without and not without.train.consistency_has_weights:
+        parts.discard("consistency")
     for part, (key, usual) in _AMOUNTS.items():
         params[key] = (start.get(key) or usual) if part in parts else 0
     return params | _values(line["weights"])
@@ -75,10 +73,6 @@ def corrected(
 
 def _key(line: dict[Any, Any], columns: list[str]) -> tuple[Any, ...]:
     return tuple(None if pd.isna(line[name]) else line[name] for name in columns)
-
-
-def _parts(row: str) -> frozenset[str]:
-    return ROWS[row][0] if row in ROWS else frozenset()
 
 
 def _values(words: str) -> dict[str, Any]:

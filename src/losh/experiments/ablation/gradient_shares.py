@@ -87,10 +87,5 @@ def _compare(model: LoSh, parts: dict[str, Tensor]) -> list[tuple[str, str, floa
 
 def _gradient(value: Tensor, weights: list[nn.Parameter]) -> Tensor:
     """Return the gradient of a loss as one vector; zeros where it does not reach."""
-    gradients = torch.autograd.grad(value, weights, retain_graph=True, allow_unused=True)
-    return torch.cat(
-        [
-            torch.zeros_like(weight).flatten() if gradient is None else gradient.flatten()
-            for gradient, weight in zip(gradients, weights, strict=True)
-        ]
-    )
+    gradients = torch.autograd.grad(value, weights, retain_graph=True, materialize_grads=True)
+    return torch.cat([gradient.flatten() for gradient in gradients])

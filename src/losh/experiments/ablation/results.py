@@ -92,7 +92,7 @@ def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
             "rev": run.rev,
             **_identity(params, start, run.origin, run.code),
             "settings": params_digest_at(run.start[:7], params[BASE]),
-            **({} if run.shortened is None else {SHORTENED: run.shortened}),
+            **({SHORTENED: run.training[SHORTENED]} if SHORTENED in run.training else {}),
         }
         if row == pretrained.ROW:
             line |= _of_pretrained(params, start)
@@ -191,8 +191,6 @@ def names_of(runs: pd.DataFrame) -> list[dict[str, str]]:
 
 def other_code(runs: pd.DataFrame) -> str:
     """Say in which source files or named files some runs differ; "" if in none."""
-    if "code" not in runs:
-        return ""
     runs = runs[runs["code"] != ""].drop_duplicates("code")
     files = pd.DataFrame([json.loads(code) for code in runs["code"]])
     names = {str(name) for name in files if files[name].nunique() > 1}
@@ -210,7 +208,6 @@ def newest(runs: pd.DataFrame) -> pd.DataFrame:
     Runs with equal parameters get equal `changes` and `weights`, wherever they were started. Of
     tables with equal `changes`, that of the current commit's parameters stays, or else the newest.
     """
-    runs = runs.assign(**{column: "" for column in IDENTITY if column not in runs})
     unknown = "of " + runs["start"] + " " + runs["changes"]
     runs = runs.assign(parameters=runs["parameters"].where(runs["parameters"] != "", unknown))
     head, is_current = _params_at("HEAD"), pd.Series(False, runs.index)

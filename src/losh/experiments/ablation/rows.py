@@ -27,19 +27,18 @@ from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.settings import OF_LOSH, settings_of_losh
 from losh.experiments.ablation.temporary import only_ablation, run_in_copy
 from losh.experiments.identity import Origin, shared_parameters
-from losh.experiments.overrides import overrides
 from losh.experiments.references import references
-from losh.experiments.runs import Experiment, dvc, read_experiments
+from losh.experiments.runs import Experiment, dvc, overrides, read_experiments
 from losh.report.control import _AUGMENTATION, BASE, RULE, SEED, SET_BY_ROWS, SWITCHES
 from losh.report.scores import as_text
 
-WEIGHTS = {"intersection": 0.8, "consistency": 0.5}
-"""Weights of the losses where params.yaml has switched them off, and no `losh_` recipe fits it."""
 _AMOUNTS = {
-    **{part: (SWITCHES[part], weight) for part, weight in WEIGHTS.items()},
+    "intersection": (SWITCHES["intersection"], 0.8),
+    "consistency": (SWITCHES["consistency"], 0.5),
     "augmentation": (_AUGMENTATION, 0.5),
 }
-"""A part that is off at 0 -> its parameter, and its value where params.yaml has 0."""
+"""A part that is off at 0 -> its parameter, and its value where params.yaml has 0 and no `losh_`
+recipe fits it."""
 SHORT, ALL = frozenset({"short_stream"}), frozenset(SWITCHES)
 PARTS = ("cross_attention", "intersection", "consistency")
 RULES = ("long", "product", "intersection", "mean")
@@ -88,7 +87,7 @@ def row_of(name: str, values: dict[str, Any]) -> str:
     if "short_stream" not in parts:  # they need it
         parts -= {"cross_attention", "intersection"}
     rows = [row for row in ROWS if row.partition(":")[2] in ("", values.get(RULE))]
-    if (params := _checked(values)) and not params.train.consistency_has_weights:
+    if (params := valid_params(values)) and not params.train.consistency_has_weights:
         fitting = [
             r for r in rows if "consistency" not in r and ROWS[r][0] - {"consistency"} == parts
         ]
@@ -100,38 +99,20 @@ def row_of(name: str, values: dict[str, Any]) -> str:
     return next(named, fitting[0] if fitting else "other")
 
 
-def _checked(values: dict[str, Any]) -> Params | None:
+def valid_params(values: dict[str, Any]) -> Params | None:
+    """Return the parameters with these values, by dotted key; None if they fit no schema."""
     with suppress(UserError):  # the stage check says what is wrong
         return check_params(with_values({}, values))
     return None
 
 
 def queue(
-    seeds: list[int],
-    changes: list[str],
-    base: str | None = None,
-    wanted: list[str] | None = None,
-) -> None:
-    """Queue the wanted rows (None: all) with every seed, unless they have run or are waiting."""
-    started, skipped = _start(seeds, changes, base, wanted, now=False)
-    print(
-        f"queued {started} experiments{skipped}. Run them with `dvc queue start`, watch them with "
-        "`dvc queue status`, then `losh ablation show`"
-    )
-
-
-def run_here(
-    seeds: list[int], changes: list[str], base: str | None = None, wanted: list[str] | None = None
-) -> None:
-    """Run those rows one by one instead, each in a temporary copy; the workspace stays as it is."""
-    started, skipped = _start(seeds, changes, base, wanted, now=True)
-    print(f"ran {started} experiments{skipped}. Next: `losh ablation show`")
-
-
-def _start(
     seeds: list[int], changes: list[str], base: str | None, wanted: list[str] | None, now: bool
-) -> tuple[int, str]:
-    """Run or queue the missing rows; return their number, and words on the others."""
+) -> None:
+    """Queue the rows of `plan`, unless they have run or are waiting.
+
+    With `now`, run them one by one instead, each in a temporary copy; the workspace stays as it is.
+    """
     require_whole_history(Path.cwd())
     with only_ablation():
         params, first = load_params(), project_params()
@@ -140,7 +121,7 @@ def _start(
         for each in product(*map(_each_value, changes)):
             for name, values in plan(params, seeds, [*each], base, wanted).items():
                 whole = own | _by_key(values)
-                row = _Row(name, values, _checked(whole) or params, [])
+                row = _Row(name, values, valid_params(whole) or params, [])
                 rows.setdefault(_identity(name, whole), row)  # a sweep of a part that is off
         runs = rows_among(read_experiments(all_commits=True))
         for run in runs:
@@ -166,7 +147,14 @@ def _start(
         print("note: `dvc queue start` runs the rows that wait in DVC's queue", file=sys.stderr)
     started = states.pop("missing", 0)
     kinds = ", ".join(f"{number} {state}" for state, number in sorted(states.items()))
-    return started, f", and skipped {states.total()} ({kinds})" if states else ""
+    skipped = f", and skipped {states.total()} ({kinds})" if states else ""
+    if now:
+        print(f"ran {started} experiments{skipped}. Next: `losh ablation show`")
+    else:
+        print(
+            f"queued {started} experiments{skipped}. Run them with `dvc queue start`, watch them "
+            "with `dvc queue status`, then `losh ablation show`"
+        )
 
 
 def _free_name(name: str, runs: list[Experiment]) -> str:

@@ -7,10 +7,10 @@ from contextlib import suppress
 from functools import cache
 from typing import Any
 
-from losh.core.configuration import check_params, parse_yaml
+from losh.core.configuration import check_params
 from losh.core.dotted import flat
 from losh.core.params import Params
-from losh.core.recipes import RECIPES, TEMPLATE, merge, read_recipe, recipe_files, with_defaults
+from losh.core.recipes import RECIPES, recipe_files, recipe_values
 from losh.core.runtime.layout import ROOT
 from losh.errors import UserError
 
@@ -56,8 +56,5 @@ def _recipes() -> dict[str, dict[str, Any]]:
     found, folder = {}, ROOT / RECIPES
     for name in recipe_files(folder):
         with suppress(UserError):
-            values = read_recipe(TEMPLATE, folder, parse_yaml)
-            if name != TEMPLATE:
-                merge(values, with_defaults(read_recipe(name, folder, parse_yaml), name)[0])
-            found[name] = flat(check_params(values).by_section())
+            found[name] = flat(check_params(recipe_values(name, folder)).by_section())
     return found

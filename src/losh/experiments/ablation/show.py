@@ -13,7 +13,6 @@ from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import atomic_write, read_json, write_json
 from losh.core.runtime.plugin import has_tool
 from losh.errors import UserError, some_of
-from losh.evaluate import bootstrap
 from losh.experiments.ablation import pretrained, results
 from losh.experiments.ablation.best_row import best_rows
 from losh.experiments.ablation.comparison import Samples, differences
@@ -22,7 +21,7 @@ from losh.experiments.ablation.picture import draw
 from losh.experiments.ablation.results import COLUMNS, DATA, IDENTITY, SCORES, names_of, other_code
 from losh.experiments.ablation.rows import ORDER
 from losh.experiments.ablation.tables import markdown
-from losh.experiments.runs import Experiment, cached_output, read_experiments
+from losh.experiments.runs import Experiment, read_experiments, sample_table
 from losh.report.control import MAIN_SCORES, MISLEADING
 
 _ROW = ["base", "row", "seed", "parameters", "amounts"]
@@ -172,12 +171,8 @@ def _by_main_score(runs: pd.DataFrame) -> dict[str, pd.DataFrame]:
 def read_samples(rev: str, dataset: str) -> pd.DataFrame | None:
     """Read an experiment's table of samples, as Samples says; `rev` is "" for a run elsewhere."""
     name, _, split = dataset.partition(" ")
-    path = Path(f"data/evaluate/{name}/expressions.csv")
-    data = cached_output(path, rev) if rev else None
-    if data is None:
-        return None
-    table = bootstrap.read_table(data)
-    return table[table["split"] == split] if split else table
+    table = sample_table(name, rev) if rev else None
+    return table[table["split"] == split] if split and table is not None else table
 
 
 def effect(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, dict[str, Any]]:

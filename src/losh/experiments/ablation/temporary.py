@@ -13,7 +13,7 @@ from losh.core.reuse.digests import COPIES
 from losh.core.reuse.dvc_files import stage_definitions
 from losh.core.runtime.git import git
 from losh.errors import UserError
-from losh.experiments.references import references
+from losh.experiments.references import project_prefix, references
 from losh.experiments.runs import dvc
 
 _LOCK = Path(".dvc/tmp/ablation.lock")
@@ -37,11 +37,10 @@ def only_ablation() -> Iterator[None]:
             if not is_free:
                 what = "a row of the ablation still runs in this project"
                 raise UserError(what, "Wait for it, or stop its `exp run`")
-            prefix = (git(Path(), "rev-parse", "--show-prefix") or "").rstrip("\n")
             for copy in Path(COPIES, "standalone").glob("*"):
                 if copy.is_symlink():  # of `lent_files`
                     copy.unlink()
-                elif (copy / prefix / _LOCK).exists():
+                elif (copy / project_prefix() / _LOCK).exists():
                     shutil.rmtree(copy, ignore_errors=True)
         os.set_inheritable(lock.fileno(), True)  # DVC may outlive this process
         yield
