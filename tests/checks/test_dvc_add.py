@@ -15,8 +15,7 @@ from fixtures.repository import ROOT
 from fixtures.tiny_training import tiny_raw
 
 from losh.checks import check
-from losh.checks.dvc_add import require_stored
-from losh.checks.dvc_add_restore import way_to_restore
+from losh.checks.dvc_add import require_stored, way_to_restore
 from losh.commands.merging import merged
 from losh.core.configuration import check_params
 from losh.data.download import download

@@ -8,9 +8,8 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from losh.checks.models import is_flow_file
 from losh.core.params import Params
-from losh.core.params.flow import FLOW_CHECKPOINTS
+from losh.core.params.flow import FLOW_CHECKPOINTS, is_checkpoint_name
 from losh.core.reuse.cache_key import LIBRARIES, StageCode, library_versions
 from losh.core.reuse.items import keep_note, read_item
 from losh.core.runtime.files import resolve_in_repo
@@ -36,7 +35,7 @@ def build_networks(params: Params, codes: dict[str, StageCode], weights: Any) ->
         flow, code = params.flow, codes["compute_flow"]
         if flow.model not in FLOW_CHECKPOINTS:
             _once(partial(_try_flow, params), code, flow.model_dump(), weights)
-        elif is_flow_file(flow.checkpoint):
+        elif not is_checkpoint_name(flow.checkpoint):
             _once(partial(_load_flow, params), code, flow.model, weights)
     if not (params.train.epochs and params.pipeline.reads_frames):
         return []
@@ -74,7 +73,7 @@ def _try_flow(params: Params) -> list[str]:
     from losh.data.flow.networks import PtlflowNetwork
 
     if method_named(params.flow.model) is PtlflowNetwork:
-        is_file = is_flow_file(params.flow.checkpoint)
+        is_file = not is_checkpoint_name(params.flow.checkpoint)
         PtlflowNetwork(params.flow, pick_device(), trained=is_file).require_running()
     return []
 

@@ -2,10 +2,10 @@
 
 import shutil
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
-from typing import Any
 
 from losh.core.dotted import value_at
 from losh.core.params import Params, Section
@@ -50,7 +50,7 @@ def check_disk(params: Params, data: Path = Path("data")) -> None:
         release_items(folder)
     refuses = whole_number("LOSH_DISK_CHECK", least=0) != 0
     by_disk: dict[Path, Counter[str]] = {}
-    for need in _needs(params, data, SCRATCH):
+    for need in _needs(params, data):
         if need.size >= 1:
             by_disk.setdefault(disk_of(need.folder), Counter())[need.what] += round(need.size)
     lines, is_lacking = [], False
@@ -82,9 +82,9 @@ def as_size(size: float) -> str:
     )
 
 
-def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
+def _needs(params: Params, data: Path) -> Iterator[_Need]:
     """Yield what the stages that DVC will run have yet to write."""
-    due = _DueStages()
+    due = _due_stages()
     unprepared = [name for name in params.datasets if any(due(f"{s}@{name}") for s in PREPARED)]
     trains = due("train") or not set(unprepared).isdisjoint(params.train.datasets)
     if not (unprepared or trains):
@@ -93,7 +93,7 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
 
     def output(what: str, size: float, stage: str, finished: float, out: Path) -> Iterator[_Need]:
         """Count an output in scratch/, and again if DVC's cache cannot link to it there."""
-        items = resolve_in_repo(scratch / stage)
+        items = resolve_in_repo(SCRATCH / stage)
         yield _Need(what, size - finished, items)
         if disk_of(dvc_cache()) != disk_of(items):
             # Of a stopped stage, which has no output, the cache has nothing yet.
@@ -113,11 +113,11 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
             ("flow", "compute_flow", params.flow, sizes.flow, sizes.train_videos),
         ):
             if due(f"{stage}@{name}") and count:
-                done = _finished_videos(resolve_in_repo(scratch / stage / name), stage, section)
+                done = _finished_videos(resolve_in_repo(SCRATCH / stage / name), stage, section)
                 yield from output(what, size, stage, size * done / count, data / what / name)
         if due(f"compute_features@{name}") and sizes.features:
             # Which folder serves this run only the stage can tell; it checks the room again.
-            folders = resolve_in_repo(scratch / "compute_features" / "frames").glob("[!.]*")
+            folders = resolve_in_repo(SCRATCH / "compute_features" / "frames").glob("[!.]*")
             finished = max(map(size_of, folders), default=0)
             out = data / "features" / name
             yield from output("features", sizes.features, "compute_features", finished, out)
@@ -131,7 +131,7 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
         )
         model, state = training_sizes(params, expressions)
         model += model / 2 * len(params.train.kept_epochs)
-        work = resolve_in_repo(scratch / "train")
+        work = resolve_in_repo(SCRATCH / "train")
         stopped = [folder for folder in work.glob("[!.]*") if not (folder / LAST).exists()]
         yield _Need("model", model, work)
         yield _Need("training state", state - max(map(size_of, stopped), default=0), work)
@@ -149,31 +149,26 @@ def _finished_videos(items: Path, stage: str, section: Section) -> int:
     return len({path.name.partition(mark)[0] for path in items.glob(f"*{mark}*.json")})
 
 
-class _DueStages:
-    """Tells by dvc.lock whether DVC will run a stage, without the seconds that DVC's status takes.
+def _due_stages() -> Callable[[str], bool]:
+    """Return what tells by dvc.lock whether DVC will run a stage: DVC's status takes seconds.
 
     It compares parameters and single files, and follows the stages before. Folders of code are not
     read.
     """
+    stages, values = locked_stages(), project_params()
+    makers = {path: name for path, (name, _) in locked_outs(stages).items()}
 
-    def __init__(self) -> None:
-        self.stages, self.values = locked_stages(), project_params()
-        self.makers = {path: name for path, (name, _) in locked_outs(self.stages).items()}
-        self.known: dict[str, bool] = {}
-
-    def __call__(self, name: str) -> bool:
-        if name not in self.known:
-            self.known[name] = name not in self.stages or self._has_changed(self.stages[name])
-        return self.known[name]
-
-    def _has_changed(self, stage: dict[str, Any]) -> bool:
-        for key, value in locked_params(stage).items():
-            if value_at(self.values, key) != value:
-                return True
+    @cache
+    def is_due(name: str) -> bool:
+        stage = stages.get(name)
+        if stage is None or any(value_at(values, k) != x for k, x in locked_params(stage).items()):
+            return True
         for dep in stage.get("deps", ()):
-            path, maker = Path(dep["path"]), self.makers.get(dep["path"], "check")
-            if maker != "check" and self(maker):
+            path, maker = Path(dep["path"]), makers.get(dep["path"], "check")
+            if maker != "check" and is_due(maker):
                 return True
             if path.is_file() and md5_of(path) != dep.get("md5"):
                 return True
         return not all(Path(out["path"]).exists() for out in stage.get("outs", ()))
+
+    return is_due

@@ -5,13 +5,16 @@ Nor would a run fetch a colleague's version after `git pull`, and `dvc add` woul
 """
 
 import os
+import re
 import shlex
 from collections.abc import Iterable, Iterator
 from itertools import count
 from pathlib import Path
 
 from losh.checks.dvc_add_versions import UNREAD, Added, Version
+from losh.core.reuse.dvc_files import cached_file, with_contents
 from losh.core.runtime.files import project_folder
+from losh.core.runtime.git import git, text_at
 from losh.errors import UserError, first_line, some_of
 
 BASELINE = "DVC_EXP_BASELINE_REV"
@@ -184,6 +187,35 @@ def _way_to_pull(added: Added, edits: list[str], instead_of: str | None = None) 
         f"To keep both, run `{' && '.join(steps)} && dvc unprotect {path}`{_in_project()}, and "
         f"carry your edits of {some_of(edits, NAMED)} over from {aside}"
     )
+
+
+def way_to_restore(path: Path) -> str:
+    """Return a sentence with the command that restores a path, or missing parts of it.
+
+    "" unless a .dvc file of the project or of its last commit names what is missing. DVC removes
+    an added path, with its .dvc file, where an experiment from before the `dvc add` is applied.
+    """
+    project = project_folder()
+    if not (place := project / path).is_relative_to(project):
+        return ""
+    path = place.relative_to(project)
+    above = [f"{one}.dvc" for one in (path, *path.parents[:-1])]
+    committed = git(project, "ls-tree", "-r", "-z", "--name-only", "HEAD", "--", *above, str(path))
+    present = (str(file.relative_to(project)) for file in place.rglob("?*.dvc"))
+    texts = {}
+    for file in sorted({*above, *present, *(committed or "").split("\0")}):
+        is_missing = not os.path.exists(place if file in above else project / file[:-4])
+        if file.endswith(".dvc") and is_missing:
+            texts[file] = text_at(None, file, project) or text_at("HEAD", file, project)
+    if not (files := [file for file, text in texts.items() if text]):
+        return ""
+    gone = [file for file in files if not (project / file).exists()]
+    steps = [["git", "checkout", "HEAD", "--", *gone]] if gone else []
+    named = re.findall(r"md5: (\w+(?:\.dir)?)", "\n".join(filter(None, texts.values())))
+    is_cached = all(cached_file(md5).is_file() for md5 in with_contents(named))
+    steps.append(["dvc", "checkout" if is_cached else "pull", *files])
+    command = " && ".join(map(shlex.join, steps))
+    return f"`{command}`{_in_project()} restores what `dvc add` has stored"
 
 
 def _edits(version: Version, base: Version) -> list[str]:

@@ -167,7 +167,7 @@ def fetch_from_libraries(params: Params, must: bool = False) -> None:
 
         with nullcontext() if must else warned("train"):
             build_backbone(backbone)
-    is_published = flow.checkpoint != "embedded" and not is_flow_file(flow.checkpoint)
+    is_published = flow.checkpoint != "embedded" and is_checkpoint_name(flow.checkpoint)
     if params.flow_datasets and flow.has_weights and is_published:
         _fetch_flow(flow, must)
 
@@ -184,11 +184,6 @@ def _fetch_flow(flow: FlowParams, must: bool) -> None:
         require_names(flow)
         with nullcontext() if must else warned("compute_flow"):
             PtlflowNetwork(flow)
-
-
-def is_flow_file(checkpoint: str) -> bool:
-    """Whether `flow.checkpoint` is a path, and no bare word."""
-    return not is_checkpoint_name(checkpoint)
 
 
 @contextmanager

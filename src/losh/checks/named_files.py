@@ -3,14 +3,10 @@
 from collections.abc import Iterator
 from pathlib import Path
 
-from losh.checks.dvc_add_restore import way_to_restore
-from losh.checks.models import (
-    NamedFile,
-    checks_of,
-    is_flow_file,
-    is_path,
-)
+from losh.checks.dvc_add import way_to_restore
+from losh.checks.models import NamedFile, checks_of, is_path
 from losh.core.params import Params
+from losh.core.params.flow import is_checkpoint_name
 from losh.core.recipes import recipe_files
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hashes import content_digest
@@ -42,7 +38,7 @@ def named_files(params: Params) -> Iterator[NamedFile]:
             ("parse_text",),
             "Give a CSV with the columns long,short, or null",
         )
-    if params.flow.has_weights and is_flow_file(params.flow.checkpoint):
+    if params.flow.has_weights and not is_checkpoint_name(params.flow.checkpoint):
         yield NamedFile(
             "flow.checkpoint",
             resolve_in_repo(Path(params.flow.checkpoint)),

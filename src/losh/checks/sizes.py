@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import av
-import numpy as np
 
 from losh.core.dataset_traits import traits_of
 from losh.core.media.containers import open_container
@@ -251,8 +250,8 @@ def _packed(kind: str, files: list[tuple[str, int]], source: Path, frames: Frame
 def _published(reader: DatasetReader, frames: FramesParams) -> _Survey:
     def measure(video: Video) -> _Typical:
         length = len(video.frame_names) or _length(video.media)
-        size, each = _measured(next(reader.frames(video)), frames)
-        return _Typical(video.split == "train", length, video.annotated, size, each)
+        data, size = encode_frame(*next(reader.frames(video)), frames, "")
+        return _Typical(video.split == "train", length, video.annotated, size, len(data))
 
     if reader.layout.missing(reader.root):
         return _Survey()
@@ -269,8 +268,8 @@ def _own_folder(root: Path, frames: FramesParams) -> _Survey:
         runs = root / MASKS / f"{name}.json"
         masks = len(read_runs(runs) if runs.is_file() else visible(root / MASKS / name))
         masks = masks or length * bool(label_files(root, name))
-        size, each = _measured(next(read_frames(media, images[:1])), frames)
-        return _Typical(True, length, _spread(masks, length), size, each)
+        data, size = encode_frame(*next(read_frames(media, images[:1])), frames, "")
+        return _Typical(True, length, _spread(masks, length), size, len(data))
 
     videos = _sampled(visible(root / VIDEOS), measure)
     is_dense = all(len(video.annotated) >= video.length for video in videos)
@@ -284,13 +283,6 @@ def _sampled(videos: Sequence[Item], measure: Callable[[Item], _Typical]) -> lis
         with suppress(*UNREADABLE):
             found.append(measure(videos[place]))
     return [replace(video, count=len(videos) / len(found)) for video in found]
-
-
-def _measured(
-    first: tuple[bytes | np.ndarray, str], frames: FramesParams
-) -> tuple[tuple[int, int], int]:
-    data, size = encode_frame(*first, frames, "")
-    return size, len(data)
 
 
 def _length(path: Path) -> int:

@@ -6,7 +6,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from losh.checks.dvc_add_restore import way_to_restore
+from losh.checks.dvc_add import way_to_restore
 from losh.core.dataset_traits import traits_of
 from losh.core.reuse.dvc_files import locked_outs, locked_stages, project_params
 from losh.core.reuse.outdated import first_to_run
@@ -107,7 +107,8 @@ def _without_files(
     name: str, params: WithFiles, data: Path, seen: dict[str, Version], fault: UserError | None
 ) -> Version:
     """Return `version_for_dvc` of a dataset of which no file can be read; `fault` may say why."""
-    missing, remedy = _missing(name, params), _remedy(name, params)
+    missing = f"the files of {name} are not in {_place(name, params)}"
+    remedy = _remedy(name, params)
     if fault:
         missing += f" ({fault.what})"
     if stage := _about_to_run(name, data):
@@ -181,10 +182,6 @@ def _about_to_run(name: str, data: Path) -> str | None:
 def _place(name: str, params: WithFiles) -> Path:
     given = os.environ.get(variable_of(name)) or params.source
     return Path(given) if given and not given.startswith(HUB) else SOURCES / name
-
-
-def _missing(name: str, params: WithFiles) -> str:
-    return f"the files of {name} are not in {_place(name, params)}"
 
 
 def _remedy(name: str, params: WithFiles) -> str:
