@@ -134,12 +134,13 @@ def init(
     ] = False,
 ) -> None:
     """Make a project in which `dvc repro` runs, without a clone."""
-    from losh.commands.init import init_project, update_project
+    from losh.commands.init import init_project, update_files
 
     if update and recipe:
         raise UserError("--update keeps params.yaml", "Change it with `losh recipe NAME`")
     if update:
-        update_project(folder)
+        then = "Next: `losh upgrade` for params.yaml, a commit, and `dvc repro`"
+        print(then if update_files(folder) else "The project is up to date")
     else:
         init_project(folder, recipe)
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from losh import __version__
 from losh.commands import is_repository
-from losh.core.runtime.git import git
+from losh.core.runtime.git import git, text_at
 from losh.core.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.machine import (
@@ -110,7 +110,7 @@ def next_command(here: Path, missing: list[str]) -> str:
         return f"{install} (packages are missing)"
     if is_repository(here) and (cure := _for_the_site_cache(here)):
         return cure
-    if CONFLICT in _text(here / "dvc.lock"):
+    if CONFLICT in (text_at(None, "dvc.lock", here) or ""):
         return "git checkout --theirs dvc.lock, then dvc repro (it holds marks of a merge conflict)"
     if (here / RWLOCK).is_file() and not (here / RWLOCK).stat().st_size:
         return f"rm {RWLOCK} (a kill left it empty, and DVC cannot start)"
@@ -131,7 +131,7 @@ def next_command(here: Path, missing: list[str]) -> str:
 
 def _for_the_site_cache(here: Path) -> str:
     """Return what lets DVC start where /var/tmp is read-only; "" if it can start."""
-    configured = (_text(here / ".dvc" / name) for name in ("config", "config.local"))
+    configured = (text_at(None, name, here / ".dvc") or "" for name in ("config", "config.local"))
     if "DVC_SITE_CACHE_DIR" in os.environ or "site_cache_dir" in "".join(configured):
         return ""
     folder = next(one for one in (_SITE_CACHE, *_SITE_CACHE.parents) if one.exists())
@@ -144,12 +144,9 @@ def _for_a_first_commit(here: Path) -> str:
     """Return what a ZIP download has yet to run; "" in a git repository with a commit."""
     commit = "git add -A && git commit -m Start"
     if not any((folder / ".git").exists() for folder in (here, *here.resolve().parents)):
-        return "" if "no_scm" in _text(here / ".dvc/config") else f"git init && {commit}"
+        settings = text_at(None, ".dvc/config", here) or ""
+        return "" if "no_scm" in settings else f"git init && {commit}"
     return commit if git(here, "rev-list", "-n1", "--all") == "" else ""
-
-
-def _text(path: Path) -> str:
-    return path.read_text(encoding="utf-8", errors="replace") if path.is_file() else ""
 
 
 def _device() -> str:
@@ -222,7 +219,6 @@ def _contents(here: Path) -> list[tuple[str, str]]:
         return [
             ("here", "not a clone of the repository, nor a project (no dvc.yaml and params.yaml)")
         ]
-    rows = []
     sources = sorted(path.name for path in (here / "data" / "sources").glob("[!.]*"))
     for name in _dataset_names(here):
         # As datasets.sources.variable_of, whose package needs OpenCV, which may be broken.
@@ -230,15 +226,13 @@ def _contents(here: Path) -> list[tuple[str, str]]:
         if place := os.environ.get(variable):
             there = "" if Path(place).exists() else ", which does not exist"
             sources.append(f"{variable} ({place}{there})")
-    rows.append(("data/sources", ", ".join(sources) or "nothing yet"))
+    found = {"data/sources": sources}
     for folder, done in (("raw", "dataset.json"), ("frames", "index.json"), ("flow", "index.json")):
-        found = sorted(path.parent.name for path in (here / "data" / folder).glob(f"*/{done}"))
-        rows.append((f"data/{folder}", ", ".join(found) or "nothing yet"))
+        files = here.glob(f"data/{folder}/*/{done}")
+        found[f"data/{folder}"] = sorted(file.parent.name for file in files)
     model = here / DEFAULT_MODEL
-    size = f"{DEFAULT_MODEL}, {model.stat().st_size / 2**20:.0f} MiB" if model.is_file() else ""
-    rows.append(("model", size or f"{DEFAULT_MODEL} is missing"))
-    weights = sorted(path.name for path in (here / "checkpoints").glob("[!.]*"))
-    rows.append(("checkpoints", ", ".join(weights) or "nothing yet"))
-    scored = sorted(path.stem for path in (here / "metrics" / "eval").glob("*.json"))
-    rows.append(("scored", ", ".join(scored) or "nothing yet"))
-    return rows
+    state = f", {model.stat().st_size / 2**20:.0f} MiB" if model.is_file() else " is missing"
+    found["model"] = [f"{DEFAULT_MODEL}{state}"]
+    found["checkpoints"] = sorted(path.name for path in here.glob("checkpoints/[!.]*"))
+    found["scored"] = sorted(path.stem for path in here.glob("metrics/eval/*.json"))
+    return [(what, ", ".join(names) or "nothing yet") for what, names in found.items()]

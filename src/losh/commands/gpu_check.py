@@ -12,6 +12,7 @@ import time
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
+from unittest.mock import patch
 
 import torch
 from torch import Tensor
@@ -62,18 +63,18 @@ def check_gpus() -> Iterator[Row]:
     with (
         tempfile.TemporaryDirectory() as folder,
         contextlib.chdir(folder),
-        _variables(LOSH_CLUSTER=""),
+        patch.dict(os.environ, LOSH_CLUSTER=""),
     ):
         differences = []
-        params = _prepare(batch_size=max(BATCH_SIZE, count))
-        start = time.monotonic()
         with contextlib.redirect_stdout(io.StringIO()):
+            params = _prepare(batch_size=max(BATCH_SIZE, count))
+            start = time.monotonic()
             compute_flow(DATA / "frames" / NAME, DATA / "flow" / NAME, params.flow)
-        yield f"flow {gpus[0].type}", f"{time.monotonic() - start:.1f} s"
-        with contextlib.redirect_stdout(io.StringIO()):
+            seconds = time.monotonic() - start
             describe_train_data([NAME], DATA / "train_data.json", DATA)
+        yield f"flow {gpus[0].type}", f"{seconds:.1f} s"
 
-        with _variables(LOSH_DEVICE="cpu"):
+        with patch.dict(os.environ, LOSH_DEVICE="cpu"):
             cpu_loss, seconds = _train(params, Path("cpu"), 1)
         yield "train cpu", f"float32, loss {cpu_loss:.3f}, {seconds:.1f} s"
         precisions = {"": "auto"}
@@ -103,27 +104,14 @@ def check_gpus() -> Iterator[Row]:
     yield "result", "GPU and CPU agree"
 
 
-@contextlib.contextmanager
-def _variables(**values: str) -> Iterator[None]:
-    """Set environment variables for a block; afterwards all are as they were before it."""
-    before = dict(os.environ)
-    os.environ.update(values)
-    try:
-        yield
-    finally:
-        os.environ.clear()
-        os.environ.update(before)
-
-
 def _prepare(batch_size: int) -> Params:
     """Make the clips of a few steps; return the default parameters, cut down to them."""
     raw = read_yaml(ROOT / "recipes" / f"{TEMPLATE}.yaml")
     raw["datasets"][NAME] |= {"train_videos": batch_size, "test_videos": 1, "num_frames": 8}
     raw["train"] |= TRAINING | {"batch_size": batch_size}
     params = check_params(raw)
-    with contextlib.redirect_stdout(io.StringIO()):
-        download(NAME, params.datasets[NAME], DATA / "raw" / NAME)
-        extract_frames(DATA / "raw" / NAME, DATA / "frames" / NAME, params.frames, Path("scratch"))
+    download(NAME, params.datasets[NAME], DATA / "raw" / NAME)
+    extract_frames(DATA / "raw" / NAME, DATA / "frames" / NAME, params.frames, Path("scratch"))
     # Each sentence is its own short text: parse_text may have to fetch spaCy's model.
     table = read_expressions(DATA / "raw" / NAME / "expressions.csv")
     with atomic_write(DATA / "short_text" / f"{NAME}.csv") as part:
@@ -134,7 +122,7 @@ def _prepare(batch_size: int) -> Params:
 def _train(params: Params, out: Path, processes: int) -> tuple[float, float]:
     """Return the loss of the last epoch, and the seconds from the start of the processes."""
     start = time.monotonic()
-    with _variables():  # `launch` sets some
+    with patch.dict(os.environ):  # `launch` sets some
         launch(partial(_train_quietly, params, out), processes)
     summary = read_json(out / "train.json", "losh doctor --gpu")
     return summary["loss"]["total"], time.monotonic() - start

@@ -82,16 +82,6 @@ def _first_steps(folder: Path, params: bytes) -> list[str]:
     ]
 
 
-def update_project(folder: Path) -> None:
-    """Replace the files that the installed version has changed; params.yaml stays.
-
-    Raises:
-        UserError: the folder is not a project of `losh init`.
-    """
-    then = "Next: `losh upgrade` for params.yaml, a commit, and `dvc repro`"
-    print(then if update_files(folder) else "The project is up to date")
-
-
 def update_files(folder: Path) -> list[str]:
     """Write the project's files that the installed version has changed; return their names.
 

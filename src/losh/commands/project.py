@@ -47,7 +47,8 @@ def project_files() -> dict[str, bytes]:
 
 def project_graph() -> dict[str, Any]:
     """Return our dvc.yaml with digests in place of src/losh, and the stage that writes them."""
-    graph = _our_graph()
+    graph = read_yaml(ROOT / "dvc.yaml")  # a user may have added stages to a clone's
+    graph["stages"] = {name: entry for name, entry in graph["stages"].items() if name in STAGES}
     for name, entry in graph["stages"].items():
         stage = entry.get("do", entry)
         others = [dep for dep in stage["deps"] if not Path(dep).is_relative_to(SOURCE)]
@@ -137,14 +138,6 @@ def _links(graph: dict[str, Any]) -> set[str]:
                 paths = [item] if isinstance(item, str) else item
                 found |= {f"{path} in the {kind} of {name}" for path in paths}
     return found
-
-
-def _our_graph() -> dict[str, Any]:
-    """Return the dvc.yaml of the code, without the stages that a user has added to a clone."""
-    graph = read_yaml(ROOT / "dvc.yaml")
-    return graph | {
-        "stages": {name: one for name, one in graph["stages"].items() if name in STAGES}
-    }
 
 
 def _digest_file(stage: str) -> str:

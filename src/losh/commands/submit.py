@@ -74,7 +74,10 @@ def check_job(processes: int, stage: str, dataset: str = "") -> None:
     params = load_params()
     if stage == "train":
         _require_a_clip_each(params, processes)
-        _refuse_to_start_over(params)
+        if params.train.epochs and (SCRATCH / "train").is_dir():
+            from losh.train.run_folder import planned_run  # imports torch
+
+            planned_run(params)  # refuses to start a stopped training over
     elif stage == "evaluate" and dataset not in params.datasets:
         raise UserError(
             f"evaluate takes a dataset of params.yaml ({', '.join(params.datasets)}), "
@@ -85,13 +88,6 @@ def check_job(processes: int, stage: str, dataset: str = "") -> None:
             "data/model is not the model of the current parameters, code and data",
             "Run `losh submit`, which evaluates after training",
         )
-
-
-def _refuse_to_start_over(params: Params) -> None:
-    if params.train.epochs and (SCRATCH / "train").is_dir():
-        from losh.train.run_folder import planned_run  # imports torch
-
-        planned_run(params)
 
 
 def _require_a_clip_each(params: Params, processes: int) -> None:

@@ -18,6 +18,7 @@ from losh.core.configuration import (
     read_text,
     read_yaml,
 )
+from losh.core.dotted import ABSENT, edits
 from losh.core.recipes import PARAMS, RECIPES, TEMPLATE, keep_copy
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError
@@ -73,7 +74,7 @@ def upgrade_params(path: Path = PARAMS) -> None:
     previous = keep_copy(path, path.with_stem(f"{path.stem}.previous"))
     with atomic_write(path.resolve()) as part:
         part.write_text(text, encoding="utf-8")
-    if added := list(_added(before, values)):
+    if added := [key for key, old, _ in edits("", before, values) if old is ABSENT]:
         changes.append(f"added: {', '.join(added)}")
     print(*changes, f"wrote {path} (before: {previous}). Next: `dvc repro`", sep="\n")
 
@@ -136,11 +137,3 @@ def _dump(entries: dict[str, Any]) -> Iterator[str]:
         else:
             in_list = yaml.safe_dump([value], default_flow_style=True, width=10**6)
             yield f"{key}: {in_list.strip()[1:-1]}"
-
-
-def _added(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
-    for key, value in new.items():
-        if key not in old:
-            yield key
-        elif isinstance(value, dict) and isinstance(old[key], dict):
-            yield from (f"{key}.{below}" for below in _added(old[key], value))
