@@ -56,9 +56,11 @@ def test_a_point_changes_only_the_part_around_it(before, clicks, proposed, after
         segment=lambda frame, where, several: [(under(where[0]), 1.0)],
         corrected=lambda *_: things(proposed),
     )
-    assert apply_clicks(sam, None, things(before), [*map(click, clicks)]) == things(after)
+    image = np.zeros((8, 40, 3), np.uint8)
+    assert apply_clicks(sam, image, things(before), [*map(click, clicks)]) == things(after)
     boxes = [Prompt(0, (0, 0, 8, 8)), Prompt(0, (30, 0, 38, 8))]
-    assert apply_clicks(sam, None, things("b"), boxes) == things("ac")
+    sam.encode = pytest.fail  # boxes are outlined in close-ups
+    assert apply_clicks(sam, image, things("b"), boxes) == things("ac")
 
 
 def corrected(track, clicks, seen=None, keys=()):

@@ -1,11 +1,13 @@
 """Apply a user's boxes and points to a mask in one frame, each to what the last one left (ours)."""
 
 from collections.abc import Sequence
+from functools import cache
 
 import cv2
 import numpy as np
 
 from losh.core.media.masks import Rle, decode, encode
+from losh.core.media.videos import Size
 from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.pretrained.sam2 import Encoded, Sam2
 from losh.video_tool.tracking.outlining import outline
@@ -24,15 +26,16 @@ def apply_clicks(
     The first box or mask replaces it, and further ones add to it. A point adds or removes the part
     around it and leaves the rest; where the mask satisfies it already, nothing changes.
     """
-    frame = sam.encode(image)
-    pixels = _pixels(mask, frame)
+    size = image.shape[0], image.shape[1]
+    pixels = _pixels(mask, size)
     if outlines := [one.mask or outline(sam, image, one)[0] for one in clicks if not one.point]:
-        pixels = np.any([_pixels(one, frame) for one in outlines], axis=0)
+        pixels = np.any([_pixels(one, size) for one in outlines], axis=0)
     points = [one for one in clicks if one.point]
+    encoded = cache(lambda: sam.encode(image))  # only a point that changes the mask needs it
     for i, click in enumerate(points):
         if pixels[_place(click)] == click.exclude:
             satisfied = [one for one in points[:i] if pixels[_place(one)] != one.exclude]
-            change = _change(sam, frame, pixels, click, satisfied)
+            change = _change(sam, encoded(), pixels, click, satisfied)
             change = change | _rim(pixels, change, satisfied) if click.exclude else change
             is_all = (
                 click.exclude
@@ -56,7 +59,7 @@ def _change(
     changes = []
     if pixels.any():
         corrected = sam.corrected(frame, pixels, [*earlier, click])
-        changes.append(_pixels(corrected, frame) != click.exclude)
+        changes.append(_pixels(corrected, frame.size) != click.exclude)
     readings = sorted(sam.segment(frame, click.point, several=True), key=lambda one: -one[1])
     changes += [decode(mask) for mask, _ in readings]
     parts = [_component(change & (pixels == click.exclude), _place(click)) for change in changes]
@@ -92,8 +95,8 @@ def _component(pixels: np.ndarray, place: tuple[int, int]) -> np.ndarray:
     return pixels & (labels == labels[place])
 
 
-def _pixels(mask: Rle | None, frame: Encoded) -> np.ndarray:
-    return decode(mask) if mask else np.zeros(frame.size, bool)
+def _pixels(mask: Rle | None, size: Size) -> np.ndarray:
+    return decode(mask) if mask else np.zeros(size, bool)
 
 
 def _place(click: Prompt) -> tuple[int, int]:
