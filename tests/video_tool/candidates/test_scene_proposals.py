@@ -1,6 +1,7 @@
 """What is proposed to the trained chooser, with scripted networks on painted rectangles."""
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
@@ -89,6 +90,11 @@ def proposed(sentence):
 def test_known_classes_need_no_phrase_detector_and_all_classes_are_proposed(networks, sentence):
     assert proposed(sentence) == {name: (name, None) for name in ("person", "dog", "horse")}
     assert not networks.searched
+
+
+def test_a_detection_of_the_named_class_is_measured_once(networks, monkeypatch):
+    monkeypatch.setattr(proposals, "region_of", measure := Mock(wraps=proposals.region_of))
+    assert 3 * len(proposed("the dog")) == measure.call_count
 
 
 def test_a_phrase_names_an_object_that_the_class_detector_mistook(networks):

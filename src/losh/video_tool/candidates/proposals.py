@@ -88,11 +88,10 @@ class Proposer(KeyFrameSegmenter):
     def classed(self, named: Collection[str | None] = ()) -> list[Region]:
         """Return the most prominent regions of any class, and those of the named classes."""
         self.detect()
-        groups = [
-            self.detected,
-            *(_labelled(self.detected, name) for name in sorted(filter(None, named))),
-        ]
-        return suppress_duplicates([region for group in groups for region in self._regions(group)])
+        regions = self._regions(self.detected)
+        for name in sorted(filter(None, named)):
+            regions += self._regions(_labelled(self.detected, name), without=regions)
+        return suppress_duplicates(regions)
 
     def look_closer(self, named: Collection[str]) -> None:
         """Replace the detections of some classes by surer ones from enlarged frames."""
@@ -192,8 +191,13 @@ class Proposer(KeyFrameSegmenter):
             for t in Progress(self._sparse(), "detect by name", unit="frame", leave=False)
         }
 
-    def _regions(self, detected: dict[int, list[Detection]]) -> list[Region]:
+    def _regions(
+        self, detected: dict[int, list[Detection]], without: Sequence[Region] = ()
+    ) -> list[Region]:
+        """Outline and measure the prominent detections, but for those that have a region."""
+        known = {(one.frame, one.detected, one.label) for one in without}
         kept = [(t, one) for t, found in detected.items() for one in self._prominent(found)]
+        kept = [(t, one) for t, one in kept if (t, one.box, one.label) not in known]
         self._outline_all([(t, found.box) for t, found in kept])
         regions = []
         for t, found in kept:
