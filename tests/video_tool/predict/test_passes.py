@@ -50,8 +50,8 @@ def test_a_prediction_measures_changes_once_while_it_counts_the_frames(
             calls[number] += 1
             yield frame
 
-    def follow(sam, shot, objects, *_, **__):
-        return [[None] * shot.count for _ in objects]
+    def follow(tracking, objects):
+        return [[None] * tracking.video.count for _ in objects]
 
     if not is_short:
         monkeypatch.setattr("losh.video_tool.predict.clips.KEPT_BYTES", 20_000, raising=False)
@@ -59,7 +59,7 @@ def test_a_prediction_measures_changes_once_while_it_counts_the_frames(
     monkeypatch.setattr(
         shot_boundaries, "_change", lambda *pair: found.append(change(*pair)) or found[-1]
     )
-    monkeypatch.setattr("losh.video_tool.tracking.shot_tracker.track", follow)
+    monkeypatch.setattr("losh.video_tool.tracking.track.Tracking.track", follow)
     monkeypatch.setattr(
         "losh.video_tool.tracking.shot_tracker.repair_track", lambda masks, *_: masks
     )

@@ -10,7 +10,7 @@ from losh.core.media.masks import decode, encode
 from losh.video_tool.predict.clips import ArrayClip
 from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.tracking import propagation
-from losh.video_tool.tracking import track as tracking
+from losh.video_tool.tracking.track import Tracking
 
 TEXTURE = cv2.resize(np.random.default_rng(0).integers(0, 200, (20, 30, 3), np.uint8), (180, 120))
 
@@ -53,7 +53,8 @@ def frames_encoded(monkeypatch):
             frames[..., 0] == 255,
         )
         prompt = Prompt(start, mask=encode(truths[start]))
-        (masks,) = tracking.track(sam, ArrayClip(frames), [[prompt]], step, scores=scores)
+        tracking = Tracking(sam, ArrayClip(frames), step, scores={} if scores is None else scores)
+        (masks,) = tracking.track([[prompt]])
         for mask, truth in zip(masks, truths, strict=True):
             assert (decode(mask) ^ truth if mask else truth).sum() <= 0.06 * truth.sum()
         return sorted(set(seen))

@@ -51,11 +51,11 @@ def test_best_is_as_published_and_a_track_side_shares_the_weights(params):
 def test_objects_that_touch_are_tracked_at_the_larger_side(params, monkeypatch):
     sides, mask = [], encode(np.ones(CLIP.size, bool))
 
-    def track(sam, shot, objects, *_, **__):
-        sides.append(sam.side)
-        return [[mask] * shot.count for _ in objects]
+    def track(tracking, objects):
+        sides.append(tracking.sam.side)
+        return [[mask] * tracking.video.count for _ in objects]
 
-    monkeypatch.setattr("losh.video_tool.tracking.shot_tracker.track", track)
+    monkeypatch.setattr(shot_tracker.Tracking, "track", track)
     tracker = ShotTracker(CLIP, changed(params, sam2_side=128, sam2_track_side=96), CPU)
     for neighbours in (), (mask,):
         tracker.track([[DetectionPrompt(0, mask=mask, neighbours=neighbours)]])

@@ -11,7 +11,7 @@ from losh.video_tool.predict.clips import ArrayClip
 from losh.video_tool.pretrained.prompts import DetectionPrompt, Outline
 from losh.video_tool.tracking import propagation, tracked_objects
 from losh.video_tool.tracking.instances import instances
-from losh.video_tool.tracking.track import track
+from losh.video_tool.tracking.track import Tracking
 
 PAINTS = {"r": (250, 0, 0), "b": (0, 0, 250), "g": (0, 250, 0), "-": (0, 0, 0)}
 
@@ -65,7 +65,7 @@ def tracked(monkeypatch):
             return SimpleNamespace(image=image, window=(0, 0, image.shape[1], 10), levels=[])
 
         sam = SimpleNamespace(encode=encode_frame, is_reduced=False, batch=1)
-        tracks = track(sam, film(*frames), objects, step, distractor_aware=True)
+        tracks = Tracking(sam, film(*frames), step, distractor_aware=True).track(objects)
         return [[spelled(mask, len(frames[0])) for mask in masks] for masks in tracks]
 
     return run

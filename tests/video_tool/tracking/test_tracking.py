@@ -19,6 +19,7 @@ from losh.video_tool.tracking import track as tracking
 from losh.video_tool.tracking.encoder import WINDOWS, Encoder
 from losh.video_tool.tracking.image_operations import window_around
 from losh.video_tool.tracking.shot_tracker import ShotTracker
+from losh.video_tool.tracking.track import Tracking
 
 CPU = torch.device("cpu")
 CLIP = ArrayClip(np.random.default_rng(0).integers(0, 255, (6, 48, 64, 3), np.uint8))
@@ -36,9 +37,9 @@ def test_a_frame_is_encoded_once_for_objects_that_start_in_different_frames(para
     with sam.model.vision_encoder.register_forward_pre_hook(
         lambda _, x: sides.append(x[0].shape[2])
     ):
-        masks = tracking.track(sam, CLIP, [[Prompt(1, BOX)], [Prompt(4, point=(40, 20))]])
+        masks = Tracking(sam, CLIP).track([[Prompt(1, BOX)], [Prompt(4, point=(40, 20))]])
     assert sides == [128] * CLIP.count
-    assert any(masks[1]) and masks[1] == tracking.track(sam, CLIP, [[Prompt(4, point=(40, 20))]])[0]
+    assert any(masks[1]) and masks[1] == Tracking(sam, CLIP).track([[Prompt(4, point=(40, 20))]])[0]
 
 
 def test_a_window_holds_all_objects_and_maps_back_to_the_frame(params):
@@ -65,15 +66,15 @@ def test_only_a_lost_object_is_prompted_again(params, monkeypatch):
 
     monkeypatch.setattr(propagation, "Track", Forgetful)
     prompts = [Prompt(t, mask=square(t)) for t in (0, 1, 4)]
-    (masks,) = tracking.track(load_sam2(params, CPU), CLIP, [prompts])
+    (masks,) = Tracking(load_sam2(params, CPU), CLIP).track([prompts])
     assert masks == [square(0), square(0), None, None, square(4), square(4)]
 
 
 def test_tracking_again_gives_the_same_masks_both_ways(params):
     sam, prompts = load_sam2(params, CPU), [Prompt(2, mask=square(5))]
-    (masks,) = tracking.track(sam, CLIP, [prompts])
+    (masks,) = Tracking(sam, CLIP).track([prompts])
     for numbers in range(2, 6), range(2, -1, -1):
-        again = list(tracking.retrack_object(sam, CLIP, 1, prompts, numbers))
+        again = list(Tracking(sam, CLIP).retrack(prompts, numbers))
         assert any(masks) and again == [(t, masks[t]) for t in numbers]
 
 
@@ -126,9 +127,7 @@ def test_going_backwards_and_repair_decode_only_the_frames_that_they_track(param
     assert len(list(tracking.backwards(video, range(199, -1, -1)))) == video.decoded == 200
     for numbers in range(150, 153), range(150, 147, -1):
         video = Counting()
-        again = tracking.retrack_object(
-            load_sam2(params, CPU), video, 1, [Prompt(150, BOX)], numbers
-        )
+        again = Tracking(load_sam2(params, CPU), video).retrack([Prompt(150, BOX)], numbers)
         assert len(list(again)) == video.decoded == 3
 
 

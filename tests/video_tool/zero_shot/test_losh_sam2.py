@@ -102,11 +102,11 @@ def networks(monkeypatch):
     monkeypatch.setattr(shot_tracker.ShotTracker, "sam", networks)
     monkeypatch.setattr(losh_sam2, "missing_weights", lambda *_: [])
     monkeypatch.setattr(
-        shot_tracker,
+        shot_tracker.Tracking,
         "track",
-        lambda _, video, objects, step, **options: [[p[0].mask] * video.count for p in objects],
+        lambda self, objects: [[p[0].mask] * self.video.count for p in objects],
     )
-    monkeypatch.setattr(shot_tracker, "retrack_object", lambda *_, **options: iter(()))
+    monkeypatch.setattr(shot_tracker.Tracking, "retrack", lambda *_: iter(()))
     return networks
 
 
@@ -160,7 +160,7 @@ def test_a_track_that_a_key_frame_contradicts_is_mended(model, monkeypatch):
     clip = scene(red=(20 + 30 * np.arange(LENGTH), 40))
     truth = [squares_in(image) for image in clip.array]
     monkeypatch.setattr(
-        shot_tracker, "retrack_object", lambda *given, **_: ((t, *truth[t]) for t in given[-1])
+        shot_tracker.Tracking, "retrack", lambda *given: ((t, *truth[t]) for t in given[-1])
     )
     assert [one.rles for _, (one,) in model.start(clip, [("the car",) * 2])] == truth
 

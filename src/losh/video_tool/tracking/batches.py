@@ -17,7 +17,7 @@ from losh.video_tool.tracking.tracked_objects import FrameMasks, apply_non_overl
 def track_in_batches(
     sam: Sam2, objects: Sequence[Sequence[Prompt]], numbers: range, images: Iterator[np.ndarray]
 ) -> Iterator[tuple[int, FrameMasks]]:
-    """Yield each frame's number and the objects started so far, in one direction; see `track`."""
+    """Yield each frame's number and the objects started so far, in one direction."""
     tracks: dict[int, Track] = {}
     for start in range(0, len(numbers), sam.batch):
         found: dict[int, FrameMasks] = {t: {} for t in numbers[start : start + sam.batch]}

@@ -9,7 +9,6 @@ import torch
 
 from losh.core.media.masks import Rle, Window, areas_of, decode, iou
 from losh.core.media.resizing import warp
-from losh.core.media.videos import Size
 from losh.video_tool.pretrained.sam2 import paste
 from losh.video_tool.tracking.image_operations import crop_and_resize, dis_flow
 
@@ -31,35 +30,26 @@ class WarpedMask:
     """Mean grey difference that the flow leaves on the object, as a share of its contrast."""
 
 
-@dataclass(frozen=True)
 class SkippedFrame:
-    """A frame that SAM 2 need not see, if flow explains how all objects got there."""
+    """A frame that SAM 2 need not see, if flow explains how all objects got there.
 
-    grey: np.ndarray
-    """uint8 [side, side], of the window."""
-    window: Window
-    size: Size
-    before: dict[int, WarpedMask]
-    """Each object, from the last tracked frame."""
+    Args:
+        image, tracked: this frame and the last tracked one, uint8 [H, W, 3] RGB.
+        masks: of the objects in `tracked`.
+    """
 
-    @classmethod
-    def attempt(
-        cls,
+    def __init__(
+        self,
         image: np.ndarray,
         tracked: np.ndarray,
         masks: Mapping[int, Rle],
         window: Window,
-        side: int = SIDE,
-    ) -> "SkippedFrame | None":
-        """Warp the masks of a tracked frame to `image`; None if any error is too large.
-
-        Both frames are uint8 [H, W, 3] RGB.
-        """
-        grey = _grey(image, window, side)
-        before = _warp_masks(tracked, masks, grey, window)
-        if any(one.error > MAX_WARP_ERROR for one in before.values()):
-            return None
-        return cls(grey, window, (image.shape[0], image.shape[1]), before)
+        side: int,
+    ) -> None:
+        self.window, self.size = window, (image.shape[0], image.shape[1])
+        self.grey = _grey(image, window, side)
+        self.before = _warp_masks(tracked, masks, self.grey, window)
+        self.is_explained = all(one.error <= MAX_WARP_ERROR for one in self.before.values())
 
     def blend(
         self, tracked: np.ndarray, masks: Mapping[int, Rle]

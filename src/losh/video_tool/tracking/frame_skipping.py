@@ -53,8 +53,8 @@ class SkippingPropagation(Propagation):
             return _Pending(t, image, None)
         boxes = [self.search_region(i, t) for i in seen]
         window = window_around(boxes, image.shape[:2], self.encoder.margin)
-        warped = SkippedFrame.attempt(image, self.image, seen, window, self.encoder.flow_side)
-        return _Pending(t, image, warped) if warped else None
+        warped = SkippedFrame(image, self.image, seen, window, self.encoder.flow_side)
+        return _Pending(t, image, warped) if warped.is_explained else None
 
     def _catch_up(
         self, waiting: list[_Pending], t: int, image: np.ndarray

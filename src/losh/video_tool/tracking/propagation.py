@@ -44,7 +44,7 @@ class Propagation:
     objects' past, or `undo` takes them back. Subclasses decide which frames SAM 2 sees.
 
     Args:
-        objects, step, distractor_aware: see `track`.
+        objects, step, distractor_aware: see `Tracking`.
         numbers: of the frames, ascending or descending.
         joined: receives i: j if the detected object i turns out to be j.
     """
@@ -58,12 +58,8 @@ class Propagation:
         distractor_aware: bool,
         joined: dict[int, int],
     ) -> None:
-        self.encoder, self.numbers, self.step, self.distractor_aware = (
-            encoder,
-            numbers,
-            step,
-            distractor_aware,
-        )
+        self.encoder, self.numbers = encoder, numbers
+        self.step, self.distractor_aware = step, distractor_aware
         self.joined, self.distractors = joined, [*map(distractors_of, objects)]
         self.starts = [prompts[0].frame for prompts in objects]
         self.prompts: dict[int, list[tuple[int, Prompt]]] = defaultdict(list)

@@ -4,7 +4,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache, partial
 from itertools import chain, islice
-from typing import Any
 
 import numpy as np
 import torch
@@ -23,8 +22,8 @@ from losh.video_tool.tracking.outlining import outline
 from losh.video_tool.tracking.propagation import has_neighbours
 from losh.video_tool.tracking.shot_boundaries import find_shots
 from losh.video_tool.tracking.thresholds import CROSS_SHOT_SIMILARITY
-from losh.video_tool.tracking.track import Scores, images_of, retrack_object, track
-from losh.video_tool.tracking.track_repair import Retrack, repair_track
+from losh.video_tool.tracking.track import Scores, Tracking, images_of
+from losh.video_tool.tracking.track_repair import repair_track
 
 KEPT_FRAMES = 50 << 20
 """Bytes of the frames that are kept for further objects that start in them."""
@@ -95,7 +94,7 @@ class ShotTracker:
     def track(
         self, objects: Sequence[Sequence[Prompt]], repairs: bool = True
     ) -> list[list[Rle | None]]:
-        """Return each object's mask in every frame; see `track` and `repair_track`."""
+        """Return each object's mask in every frame; see `Tracking.track` and `repair_track`."""
         masks: list[list[Rle | None]] = [[None] * self.video.count for _ in objects]
         for shot in self.shots:
             given = {i: own for i, prompts in enumerate(objects) if (own := shot.own(prompts))}
@@ -115,7 +114,7 @@ class ShotTracker:
         corrected = list(masks)
         for shot in self.shots:
             if own := shot.own(clicks):
-                apply, again = partial(self._apply, shot), self._retracker(shot)
+                apply, again = partial(self._apply, shot), partial(self._retrack, shot)
                 corrected[shot.part] = correct(masks[shot.part], own, apply, again, shot.own(keys))
                 for t, pair in enumerate(zip(masks[shot.part], corrected[shot.part], strict=True)):
                     old, new = (one["counts"] if one else "" for one in pair)
@@ -161,32 +160,30 @@ class ShotTracker:
         masks: list[list[Rle | None]],
         repairs: bool,
     ) -> None:
-        bar = (
-            Progress(given.values(), "outline closely", unit="object", leave=False) if given else ()
-        )
+        if not given:
+            return
+        bar = Progress(given.values(), "outline closely", unit="object", leave=False)
         objects = [self._outlined(shot, prompts) for prompts in bar]
-        sam = self.sam
-        if any(map(has_neighbours, chain(*objects))):  # a border between two needs the detail
-            sam = load_sam2(self.params, self.device)
-        tracks = track(sam, shot, objects, self.step, **self._options(shot))
+        touch = any(map(has_neighbours, chain(*objects)))  # a border between two needs the detail
+        sam = load_sam2(self.params, self.device) if touch else self.sam
+        tracks, retrack = self._tracking(sam, shot).track(objects), partial(self._retrack, shot)
         for i, prompts, own in zip(given, objects, tracks, strict=True):
             if prompts[0].mask:
                 own[prompts[0].frame] = prompts[0].mask  # tracking gives it back coarser
-            masks[i][shot.part] = (
-                repair_track(own, prompts, self._retracker(shot)) if repairs else own
-            )
+            masks[i][shot.part] = repair_track(own, prompts, retrack) if repairs else own
 
-    def _options(self, shot: Shot) -> dict[str, Any]:
+    def _tracking(self, sam: Sam2, shot: Shot) -> Tracking:
         is_tight, distractor_aware = self.side is not None, bool(self.params.cuts)
-        return {"is_tight": is_tight, "scores": shot.scores, "distractor_aware": distractor_aware}
+        return Tracking(sam, shot, self.step, is_tight, distractor_aware, shot.scores)
 
-    def _retracker(self, shot: Shot) -> Retrack:
-        return partial(retrack_object, self.sam, shot, self.step, **self._options(shot))
+    def _retrack(
+        self, shot: Shot, prompts: Sequence[Prompt], numbers: range
+    ) -> Iterator[tuple[int, Rle | None]]:
+        return self._tracking(self.sam, shot).retrack(prompts, numbers)
 
     def _apply(self, shot: Shot, mask: Rle | None, clicks: Sequence[Prompt]) -> Rle | None:
-        t = clicks[0].frame
-        new = apply_clicks(load_sam2(self.params, self.device), _image(shot, t), mask, clicks)
-        if new:
+        t, sam = clicks[0].frame, load_sam2(self.params, self.device)
+        if new := apply_clicks(sam, self._image(shot.numbers[t]), mask, clicks):
             shot.scores[t, new["counts"]] = 1.0  # the user has seen to it
         return new
 
@@ -194,16 +191,17 @@ class ShotTracker:
         self, shot: Shot, masks: Sequence[Masks], known: set[int], forwards: bool
     ) -> dict[int, list[Prompt]]:
         """Return prompts for the objects that enter a shot from the frames before or after it."""
-        numbers, sam, found = shot.numbers, self.sam, {}
+        numbers, found = shot.numbers, {}
         beside = range(numbers.start)[::-1] if forwards else range(numbers.stop, self.video.count)
-        edge, encoded = numbers[0 if forwards else -1], None
+        edge = numbers[0 if forwards else -1]
+        encoded = lru_cache(2)(lambda t: self.sam.encode(self._image(t)))  # objects share both
         for i in sorted(set(range(len(masks))) - known):
             t, last = next(((t, mask) for t in beside if (mask := masks[i][t])), (0, None))
             if last is None:
                 continue
             before, after = self._image(t), self._image(edge)
-            probe = Track(sam, sam.encode(before), Outline(0, mask=last), 2)
-            probe.advance(encoded := encoded or sam.encode(after))
+            probe = Track(self.sam, encoded(t), Outline(0, mask=last), 2)
+            probe.advance(encoded(edge))
             if (
                 probe.mask
                 and colour_histogram(before, last) @ colour_histogram(after, probe.mask)

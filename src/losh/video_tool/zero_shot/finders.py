@@ -26,7 +26,7 @@ from losh.video_tool.candidates.stored import prompt_of
 from losh.video_tool.pretrained.grounding_dino import Detector, load_detector
 from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.pretrained.sam2 import LOOK_BACK, load_sam2
-from losh.video_tool.tracking.track import track
+from losh.video_tool.tracking.track import Tracking
 from losh.video_tool.zero_shot.model import MOST_TOKENS, CandidateModel
 
 
@@ -171,7 +171,7 @@ class GroundedSam2:
                 candidates[prompt].append(Candidate(float(score), []))
                 starts.append([Prompt(start, tuple(box.tolist()))])
         every = (candidate for found in candidates.values() for candidate in found)
-        for candidate, masks in zip(every, track(self.sam, video, starts), strict=True):
+        for candidate, masks in zip(every, Tracking(self.sam, video).track(starts), strict=True):
             candidate.masks = masks
         return candidates
 
