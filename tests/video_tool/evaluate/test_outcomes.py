@@ -24,8 +24,7 @@ from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.evaluate.evaluation import evaluate
 from losh.short_text.parse import parse_text
-from losh.video_tool.candidates.candidate import Candidate
-from losh.video_tool.candidates.rules import CHOSEN
+from losh.video_tool.candidates.candidate import CHOSEN, Candidate
 from losh.video_tool.candidates.stored import START, read_candidates, start_of, write_candidates
 from losh.video_tool.zero_shot.find import find_candidates, stored_candidates
 

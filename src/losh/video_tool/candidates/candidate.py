@@ -26,6 +26,8 @@ Expressions = Sequence[tuple[str, str]]
 """(long, short) expressions."""
 ONE_OF_ALL = "one_of_all"
 """The cue of chosen candidates that together are all of their class: how many they are."""
+CHOSEN = "chosen"
+"""The cue by which a stored candidate keeps another chooser's answer: 1 or 0."""
 
 
 @dataclass

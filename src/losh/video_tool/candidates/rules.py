@@ -13,7 +13,7 @@ import torch
 from scipy.special import log_softmax, softmax
 
 from losh.core.params.zero_shot import NEVER_ABSENT, ChoiceRule, ZeroShotParams
-from losh.video_tool.candidates.candidate import Candidate, Ranking
+from losh.video_tool.candidates.candidate import CHOSEN, Candidate, Ranking
 from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.proposals import SURE_CLASS
 from losh.video_tool.candidates.regions import NOISE, Region, embed
@@ -38,8 +38,6 @@ CUES: dict[ChoiceRule, dict[str, float]] = {
     "no_text": {"salience": 1},
 }
 """Rule -> the weight of each cue of losh_sam2."""
-CHOSEN = "chosen"
-"""The cue by which a stored candidate keeps another chooser's answer: 1 or 0."""
 MAX_SALIENCE_GAP = 5.0
 """An object this far behind the most salient one is not shown to SigLIP."""
 CROPS = 2

@@ -1,37 +1,25 @@
 """The files of the stage find_candidates, and the tracker that chooses among their candidates."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass, replace
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from typing import Literal
 
 from losh.core.media.masks import encode, mask_iou
 from losh.core.media.videos import F, Video
 from losh.core.params.zero_shot import ChoiceRule
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError
+from losh.inference.interface import Tracker
 from losh.video_tool.candidates.candidate import Candidate, Candidates, Expressions, FoundObject
-from losh.video_tool.candidates.rules import choose
-
-if TYPE_CHECKING:
-    from losh.inference.interface import Tracker
 
 STORED = "score", "masks", "fits", "cues"
 """The fields of a candidate that a file holds."""
 START = "start"
 """The cue in which a stored candidate keeps its `frame`, counted among the video's frames."""
-
-
-class Choice(NamedTuple):
-    """A sentence's candidates, and those of them that form its mask."""
-
-    options: list[Candidate]
-    chosen: list[Candidate]
 
 
 @dataclass(frozen=True)
@@ -51,50 +39,51 @@ class CandidateTracker:
     def start(
         self, video: Video[F], sentences: Expressions
     ) -> Generator[tuple[F, list[FoundObject]]]:
-        """See Tracker."""
-        choices = self.choices(video, sentences)
-        for frame, *found in zip(video.frames(), *map(_objects, choices), strict=False):
-            yield frame, found
-
-    def choices(self, video: Video, sentences: Expressions) -> list[Choice]:
-        """Choose for each sentence.
+        """See Tracker.
 
         Raises:
             UserError: the rule needs masks of candidates that were not followed.
         """
+        from losh.video_tool.candidates.rules import choose  # imports torch
+
         if not self.all_tracked and (self.rule == "union" or self.chooser is not None):
             raise UserError(
                 "evaluate.chooser and evaluate.candidates: union need every candidate's masks",
                 "Set zero_shot.track_all to true",
             )
         candidates = self.find(video, sentences)
+        options = {pair: candidates[prompt_of(pair, self.prompt)] for pair in sentences}
         if self.chooser is not None and self.rule == "long_short":
-            self._compare(self.chooser, video, sentences, candidates)
-        options = [(pair[0], candidates[prompt_of(pair, self.prompt)]) for pair in sentences]
-        return [Choice(found, choose(found, long, self.rule)) for long, found in options]
-
-    def _compare(
-        self, chooser: Tracker, video: Video, sentences: Expressions, candidates: Candidates
-    ) -> None:
-        """Set `fits` to the mean IoU, over the frames, of a candidate and the chooser's object."""
-        for pair in sentences:
-            for candidate in candidates[prompt_of(pair, self.prompt)]:
-                candidate.fits[pair[0]] = 0.0
-        for t, (_, objects) in enumerate(chooser.start(video, sentences)):
-            for pair, chosen in dict(zip(sentences, objects, strict=True)).items():
-                for candidate in candidates[prompt_of(pair, self.prompt)]:
-                    if (rle := candidate.masks[t]) and (other := encode(chosen.mask(rle["size"]))):
-                        candidate.fits[pair[0]] += mask_iou(rle, other) / video.count
+            _compare(self.chooser, video, sentences, options)
+        objects = [_objects(options[x], choose(options[x], x[0], self.rule)) for x in sentences]
+        for frame, *found in zip(video.frames(), *objects, strict=False):
+            yield frame, found
 
 
-def _objects(choice: Choice) -> Iterator[FoundObject]:
+def _compare(
+    chooser: Tracker,
+    video: Video,
+    sentences: Expressions,
+    options: dict[tuple[str, str], list[Candidate]],
+) -> None:
+    """Set `fits` to the mean IoU, over the frames, of a candidate and the chooser's object."""
+    for pair in sentences:
+        for candidate in options[pair]:
+            candidate.fits[pair[0]] = 0.0
+    for t, (_, objects) in enumerate(chooser.start(video, sentences)):
+        for pair, chosen in dict(zip(sentences, objects, strict=True)).items():
+            for candidate in options[pair]:
+                if (rle := candidate.masks[t]) and (other := encode(chosen.mask(rle["size"]))):
+                    candidate.fits[pair[0]] += mask_iou(rle, other) / video.count
+
+
+def _objects(options: list[Candidate], chosen: list[Candidate]) -> Iterator[FoundObject]:
     """Yield the union of the chosen candidates in each frame, with the first outlines there."""
-    starts = [(start_of(one), one) for one in choice.options]
-    first = start_of(choice.chosen[0]) if choice.chosen else None
+    starts = [(start_of(one), one) for one in options]
+    first = start_of(chosen[0]) if chosen else None
     for t in count():
         outlines = [mask for start, one in starts if start == t and (mask := one.masks[t])]
-        found = FoundObject.in_frame(choice.chosen, t)
-        yield replace(found, starting=outlines, is_start=t == first)
+        yield replace(FoundObject.in_frame(chosen, t), starting=outlines, is_start=t == first)
 
 
 def prompt_of(expressions: tuple[str, str], prompt: str) -> str:

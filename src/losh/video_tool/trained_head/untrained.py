@@ -25,7 +25,8 @@ from losh.core.runtime.layout import SCRATCH
 from losh.data.clips.samples import read_expressions
 from losh.data.sampling import draw
 from losh.data.validation import VALID, held_out_videos
-from losh.video_tool.candidates.candidate import Candidate, Candidates, FoundObject
+from losh.video_tool.candidates.candidate import CHOSEN, Candidate, Candidates, FoundObject
+from losh.video_tool.candidates.stored import read_candidates
 from losh.video_tool.trained_head.subjects import UNTRAINED, Baseline
 from losh.video_tool.trained_head.words import kind_of, kinds_of
 from losh.video_tool.zero_shot.find import Search, Searches, find_candidates
@@ -93,16 +94,12 @@ def stored_answers(folder: Path, video: StoredVideo, searches: Searches) -> Cand
         folder: data/candidates/<name>.
         searches: has a video that the stage left out, or searches it now.
     """
-    from losh.video_tool.candidates.stored import read_candidates
-
     path = answers_file(folder, video.name)
     return _chosen(read_candidates(path) if path.is_file() else searches.find(video, ()))
 
 
 def _chosen(found: Candidates) -> Candidates:
     """Leave out the candidates that are marked as not chosen."""
-    from losh.video_tool.candidates.rules import CHOSEN
-
     return {text: [x for x in found[text] if x.cues.get(CHOSEN, True)] for text in found}
 
 
@@ -192,8 +189,6 @@ def _single_frames(
 
 def _scores(store: FrameStore, out: Path, video: str, search: Search) -> dict[str, float]:
     """Return each sentence's mean J&F over the annotated frames that were searched."""
-    from losh.video_tool.candidates.stored import read_candidates
-
     found, stored = _chosen(read_candidates(answers_file(out, video))), StoredVideo(store, video)
     scores: dict[str, list[float]] = {}
     for row in search.rows.itertuples():

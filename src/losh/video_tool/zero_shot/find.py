@@ -25,14 +25,14 @@ from losh.core.runtime.stopwatch import Stopwatch, add_reused
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
+from losh.video_tool.candidates.candidate import Candidates, Expressions
+from losh.video_tool.candidates.stored import CandidateTracker, read_candidates, write_candidates
 
 if TYPE_CHECKING:
     import pandas as pd
     import torch
 
     from losh.core.params.zero_shot import ChoiceRule
-    from losh.video_tool.candidates.candidate import Candidates, Expressions
-    from losh.video_tool.candidates.stored import CandidateTracker
     from losh.video_tool.zero_shot.model import CandidateModel
 
 REQUIREMENTS = WorkerRequirements(min_items=4, gpu=True, memory=8.0)
@@ -106,8 +106,6 @@ class Searches:
 
     def find(self, video: Video, _: Expressions) -> Candidates:
         """Return the candidates of all sentences of a dataset's video; search it if nobody has."""
-        from losh.video_tool.candidates.stored import read_candidates
-
         assert isinstance(video, StoredVideo)
         root = video.store.root
         table = self._table(root.parents[1] / "short_text" / f"{root.name}.csv")
@@ -196,7 +194,6 @@ def stored_candidates(folder: Path, rule: ChoiceRule) -> CandidateTracker | None
     index: Any = read_json(path, "dvc repro") if path.is_file() else {"model": None}
     if index["model"] is None:
         return None
-    from losh.video_tool.candidates.stored import read_candidates
 
     def read(video: Video, sentences: Expressions) -> Candidates:
         assert isinstance(video, StoredVideo)
@@ -208,8 +205,6 @@ def stored_candidates(folder: Path, rule: ChoiceRule) -> CandidateTracker | None
 def _tracker(
     index: dict[str, Any], rule: ChoiceRule, find: Callable[[Video, Expressions], Candidates]
 ) -> CandidateTracker:
-    from losh.video_tool.candidates.stored import CandidateTracker
-
     if rule not in (rules := make_model(index["model"], ZeroShotParams()).rules):
         raise UserError(
             f"evaluate.candidates: {rule} is a rule of losh_sam2, not of {index['model']}",
@@ -234,8 +229,6 @@ def find_in_stored_video(
     root: Path, model: str, params: ZeroShotParams, task: Task
 ) -> dict[str, float]:
     """Write the candidates of a video in data/frames/<name>, `root`; return the `seconds`."""
-    from losh.video_tool.candidates.stored import write_candidates
-
     store, name = FrameStore(root), task.video
     video = SomeFrames(store, name, task.frames) if task.frames else StoredVideo(store, name)
     with Stopwatch() as watch:

@@ -10,6 +10,7 @@ from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.hub import model_size
 from losh.networks.pretrained.weights import find_weights, is_at_hand
 from losh.video_tool.candidates.candidate import (
+    CHOSEN,
     Candidate,
     Candidates,
     Chooser,
@@ -18,7 +19,7 @@ from losh.video_tool.candidates.candidate import (
 )
 from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.proposals import Proposer
-from losh.video_tool.candidates.rules import CHOSEN, CUES, Rules, choose
+from losh.video_tool.candidates.rules import CUES, Rules, choose
 from losh.video_tool.candidates.scene import propose_scene
 from losh.video_tool.candidates.stored import START
 from losh.video_tool.candidates.trained import TrainedChooser, chooser_file
