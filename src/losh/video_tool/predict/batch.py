@@ -7,12 +7,13 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from losh.core.media.pictures import PICTURES, frame_count, is_raw
+from losh.core.media.pictures import frame_count, is_raw
 from losh.core.tables import read_typed_table, tidy
 from losh.data.download.check_folder import SPLIT_NAMES, SPLITS
 from losh.data.download.folder_media import visible
 from losh.errors import UserError
 from losh.video_tool.exports.files import MOVIES
+from losh.video_tool.predict.clips import is_image
 from losh.video_tool.predict.dataset import name_of
 from losh.video_tool.predict.marks import is_marked
 from losh.video_tool.predict.merged_labels import ENTRIES, read_merged
@@ -48,9 +49,9 @@ def videos_in(folder: Path, stills: bool = False) -> list[Path]:
     `stills` each image is a video.
     """
     paths = visible(folder)
-    files = {path for path in paths if (stills and _is_image(path)) or _is_video(path)}
+    files = {path for path in paths if (stills and is_image(path)) or _is_video(path)}
     files = {path for path in files if not is_marked(path)}
-    if not stills and sum(map(_is_image, {*paths} - files)) > len(files):
+    if not stills and sum(map(is_image, {*paths} - files)) > len(files):
         return []
     if stills:
         return [path for path in paths if path in files]
@@ -58,22 +59,18 @@ def videos_in(folder: Path, stills: bool = False) -> list[Path]:
 
 
 def _is_folder_of_frames(path: Path) -> bool:
-    return any(_is_image(file) and not is_marked(file) for file in visible(path))
+    return any(is_image(file) and not is_marked(file) for file in visible(path))
 
 
 def _is_video(path: Path) -> bool:
     with suppress(UserError):  # reading it says what is wrong
-        return path.suffix.lower() in VIDEO_ENDINGS or (_is_image(path) and frame_count(path) > 1)
+        return path.suffix.lower() in VIDEO_ENDINGS or (is_image(path) and frame_count(path) > 1)
     return False
 
 
 def is_still(path: Path) -> bool:
     """Whether a path is a picture of one frame."""
-    return _is_image(path) and not _is_video(path)
-
-
-def _is_image(path: Path) -> bool:
-    return path.suffix.lower() in PICTURES and path.is_file()
+    return is_image(path) and not _is_video(path)
 
 
 def predict_folder(

@@ -11,7 +11,6 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from functools import cached_property
-from itertools import accumulate, islice
 from pathlib import Path
 from typing import Any
 
@@ -28,7 +27,6 @@ from losh.core.media.decoding import (
     VideoDecoder,
     in_frame_order,
     is_transparent,
-    natural,
     one_size_advice,
     video_notes,
 )
@@ -36,7 +34,8 @@ from losh.core.media.images import QUARTER_TURNS, open_image
 from losh.core.media.pictures import PICTURES, Pictures, frame_count, is_raw, picture_notes
 from losh.core.media.resizing import resize_frame
 from losh.core.media.tiffs import is_tiff, open_tiff
-from losh.core.media.videos import read_ahead, unclipped_frames
+from losh.core.media.videos import read_ahead
+from losh.data.download.folder_media import visible
 from losh.errors import UserError, reason
 from losh.video_tool.predict.ranges import Bound, Range
 from losh.video_tool.predict.seeking import NO_RATE, FrameIndex
@@ -65,6 +64,20 @@ def sound_track(container: av.container.InputContainer) -> av.AudioStream | None
     return next((track for track in container.streams.audio if track.codec_context), None)
 
 
+@contextmanager
+def refusing(
+    what: str, advice: str = "", *others: type[Exception], kind: type[UserError] = UserError
+) -> Iterator[None]:
+    """Turn FFmpeg's errors in the block, and `others`, into one line that gives their reason."""
+    refused: tuple[type[Exception], ...] = av.error.FFmpegError, *others
+    try:
+        yield
+    except MemoryError:  # PyAV's is an FFmpegError too, but no fault of the file
+        raise
+    except refused as error:
+        raise kind(f"{what} ({reason(error)})", advice) from None
+
+
 @dataclass(frozen=True)
 class Frame:
     """One frame."""
@@ -86,6 +99,7 @@ class Clip(ABC):
         name: for messages.
         count: the number of frames.
         first: the number that its first frame has in the whole clip; above 0 in a part.
+        is_part: whether a range has cut it, at its start or by naming an end.
         size: (H, W) of the first frame.
         aspect: width over height of a stored pixel, upright. `frames` stretches them to squares.
         colours: the tags of its values.
@@ -105,6 +119,7 @@ class Clip(ABC):
     rate: Fraction
     time_base: Fraction
     first = 0
+    is_part = False
     sound: Path | None = None
     start = Fraction(0)
     notes: Sequence[str] = ()
@@ -114,12 +129,12 @@ class Clip(ABC):
     is_steady = False
     timecode: Timecode | None = None
 
-    @property
+    @cached_property
     def stored_size(self) -> tuple[int, int]:
         """(H, W) of a frame that is upright but not stretched, as FFmpeg extracts it."""
         return self.size
 
-    @property
+    @cached_property
     def clock(self) -> Clock:
         """The timecodes of the whole clip."""
         return Clock(self.rate, self.timecode)
@@ -128,6 +143,10 @@ class Clip(ABC):
     def measures(self) -> dict[type, Any]:
         """See `losh.core.media.videos.measures_of`."""
         return {}
+
+    def numbers(self, start: int = 0) -> range:
+        """Return the frames' numbers in the whole clip, but for the first `start`."""
+        return range(self.first + start, self.first + self.count)
 
     def frame_name(self, t: int) -> str:
         """Return `Frame.name` of the whole clip's frame `t`."""
@@ -139,7 +158,7 @@ class Clip(ABC):
 
     def times(self) -> Iterable[int]:
         """Return each frame's `pts`."""
-        return (frame.pts for frame in self.frames())
+        return self.numbers()
 
     def stored(self, start: int = 0, as_rgb: bool = True) -> Generator[np.ndarray]:
         """Yield the pictures at `stored_size`: uint8 [H, W, 3] RGB, or uint16 Y, Cb and Cr."""
@@ -180,44 +199,9 @@ class ArrayClip(Clip):
         for t, image in enumerate(self.array[start:], start):
             yield Frame(np.ascontiguousarray(image), t, 1)
 
-    def times(self) -> Iterable[int]:
-        """See Clip."""
-        return range(self.count)
 
-
-class PictureFile(Clip):
-    """A TIFF, with all its frames, or a 16-bit PNG."""
-
-    def __init__(self, path: Path, rate: Fraction) -> None:
-        """Read the header.
-
-        Raises:
-            UserError: the file does not open.
-        """
-        self.name, self.rate, self.time_base = str(path), rate, 1 / rate
-        self.size, self._pictures = _shown_size(path), Pictures([path])
-        self.count, self.profile = self._pictures.count, _profile(path)
-        self.notes = [f"{path} {note}" for note in _image_notes(path)]
-
-    def frames(self, start: int = 0) -> Iterator[Frame]:
-        """See Clip."""
-        try:
-            for t, image in enumerate(self._pictures.read(range(start, self.count)), start):
-                yield Frame(image, t, 1, self.frame_name(t))
-        except UserError as error:  # whose advice, if it has any, is for published files
-            raise UserError(error.what, FIX * (str(error) != error.what)) from None
-
-    def unclipped(self, start: int = 0) -> Iterator[np.ndarray]:
-        """See `losh.core.media.videos.unclipped_frames`."""
-        return self._pictures.unclipped(range(start, self.count))
-
-    def times(self) -> Iterable[int]:
-        """See Clip."""
-        return range(self.count)
-
-
-class ImageFolder(PictureFile):
-    """The images of a folder, in natural order: 0, 1, 2, 10."""
+class PictureClip(Clip):
+    """A TIFF with all its frames, a 16-bit PNG, or a folder's images in natural order: 1, 2, 10."""
 
     def __init__(self, path: Path, rate: Fraction) -> None:
         """List the images and compare the sizes in their headers.
@@ -225,11 +209,7 @@ class ImageFolder(PictureFile):
         Raises:
             UserError: there is no image, one does not open, or they have different sizes.
         """
-        images = [
-            file
-            for file in path.iterdir()
-            if file.suffix.lower() in PICTURES and not file.name.startswith(".") and file.is_file()
-        ]
+        images = [*filter(is_image, visible(path))] if path.is_dir() else [path]
         if not images:
             raise UserError(
                 f"{path} holds no image ({' '.join(sorted(PICTURES))})",
@@ -238,12 +218,13 @@ class ImageFolder(PictureFile):
         self.files = in_frame_order(images)
         self._pictures = Pictures(self.files)
         self.name, self.count = str(path), self._pictures.count
-        self.has_names = len({file.stem for file in images}) == len(images) == self.count
+        is_distinct = len({file.stem for file in images}) == len(images) == self.count
+        self.has_names = path.is_dir() and is_distinct
         self.rate, self.time_base = rate, 1 / rate
         self.size, self.profile = _shown_size(self.files[0]), _profile(self.files[0])
         noted: dict[str, Path] = {}
         for t, file in enumerate(self.files):
-            size = _shown_size(file)
+            size = _shown_size(file) if t else self.size
             if any(abs(a - b) > SLACK for a, b in zip(size, self.size, strict=True)):
                 raise UserError(
                     f"{file} is {size[1]} x {size[0]}, but {self.files[0].name} is "
@@ -256,7 +237,7 @@ class ImageFolder(PictureFile):
             if len(images) > 1 and frame_count(file) > 1:
                 noted.setdefault(f"{_SEVERAL}; name the file itself, or add --stills", file)
         notes = [f"{file} {note}" for note, file in noted.items()]
-        if self.files != sorted(images, key=lambda file: natural(file.name)):
+        if self.files != images:
             first = ", ".join(file.name for file in self.files[:4])
             notes.append(f"the names in {path} are ordered as decimal numbers: {first}, ...")
         self.notes = notes
@@ -264,6 +245,18 @@ class ImageFolder(PictureFile):
     def frame_name(self, t: int) -> str:
         """See Clip."""
         return self.files[t].stem if self.has_names else ""
+
+    def frames(self, start: int = 0) -> Iterator[Frame]:
+        """See Clip."""
+        try:
+            for t, image in enumerate(self._pictures.read(self.numbers(start)), self.first + start):
+                yield Frame(image, t, 1, self.frame_name(t))
+        except UserError as error:  # whose advice, if it has any, is for published files
+            raise UserError(error.what, FIX * (str(error) != error.what)) from None
+
+    def unclipped(self, start: int = 0) -> Iterator[np.ndarray]:
+        """See `losh.core.media.videos.unclipped_frames`."""
+        return self._pictures.unclipped(self.numbers(start))
 
 
 class AnimatedWebP(Clip):
@@ -278,27 +271,33 @@ class AnimatedWebP(Clip):
             UserError: it is damaged or too large.
         """
         self.path, self.name, self.size = path, str(path), _shown_size(path)
-        durations = [frame.duration for frame in self.frames()]
-        self._times = [0, *accumulate(durations[:-1])]
-        self.count, self.rate = len(durations), len(durations) / (sum(durations) * self.time_base)
-        with _opened(path) as image:
-            self.notes = [f"{path} {TRANSPARENT_NOTE}"] if is_transparent(image) else []
+        self._times = [0]
+        """When each frame begins, and when the last one ends."""
+        with _opened(path) as file:
+            self.notes = [f"{path} {TRANSPARENT_NOTE}"] if is_transparent(file) else []
+            for image in ImageSequence.Iterator(file):
+                image.load()  # which reads its duration
+                duration = image.info.get("duration") or 100  # as browsers show one without any
+                self._times.append(self._times[-1] + duration)
+        self.count = len(self._times) - 1
+        self.rate = self.count / (self._times[-1] * self.time_base)
 
     def frames(self, start: int = 0) -> Iterator[Frame]:
         """See Clip. Each picture is drawn over the one before, so earlier ones are decoded too."""
-        pts = 0
         with _opened(self.path) as file:
-            for t, image in enumerate(ImageSequence.Iterator(file)):
-                image.load()  # which reads its duration
-                duration = image.info.get("duration") or 100  # as browsers show one without any
-                if t >= start:
-                    picture = np.array(ImageOps.exif_transpose(image).convert("RGB"))
-                    yield Frame(picture, pts, duration)
-                pts += duration
+            for t in self.numbers(start):
+                file.seek(t)
+                picture = np.array(ImageOps.exif_transpose(file).convert("RGB"))
+                yield Frame(picture, self._times[t], self._times[t + 1] - self._times[t])
 
     def times(self) -> Iterable[int]:
         """See Clip."""
-        return self._times
+        return self._times[self.first :][: self.count]
+
+
+def is_image(path: Path) -> bool:
+    """Whether a path is a file with the ending of a picture."""
+    return path.suffix.lower() in PICTURES and path.is_file()
 
 
 def _is_animated_webp(path: Path) -> bool:
@@ -374,30 +373,27 @@ class VideoFile(Clip):
         self.name, self.count, self.notes = str(path), 0, []
         self._kept: list[av.VideoFrame] = []
         self._converting = threading.Lock()  # PyAV changes a frame's tags meanwhile
-        try:
+        with refusing(f"{path} is not a video", PLAYABLE, OSError, ValueError):
             decoder = VideoDecoder(path, PLAYABLE)
             self.path, self.start = decoder.path, decoder.start
             self.time_base, self.timecode = decoder.time_base, Timecode.parse(decoder.timecode)
             own_rate = track_rate(self.path) if self.timecode else None
             rate = own_rate or decoder.usual_rate
-            self._clock = Clock(rate, self.timecode, decoder.first_seconds(), decoder.usual_rate)
-            part = part.timed(self._clock)
+            self.clock = Clock(rate, self.timecode, decoder.first_seconds(), decoder.usual_rate)
+            part = part.timed(self.clock)
             with decoder.open() as stream:
                 self.sound = self.path if sound_track(stream.container) else None
             self.notes += [f"{path} {note}" for note in video_notes(self.path)]
             self._index = FrameIndex(decoder, part)
-            has_ended = self._scan(part, longest, watch)
-        except MemoryError:  # PyAV's is an FFmpegError too, but no fault of the file
-            raise
-        except (av.error.FFmpegError, OSError, ValueError) as error:
-            raise UserError(f"{path} is not a video ({reason(error)})", PLAYABLE) from None
+            self._scan(part, longest, watch)
         self.rate, self.is_steady = self._index.rate()
         if decoder.rate >= NO_RATE:
-            self._clock = replace(self._clock, rate=own_rate or self.rate, frame_rate=self.rate)
+            self.clock = replace(self.clock, rate=own_rate or self.rate, frame_rate=self.rate)
         if path.suffix.lower() in PICTURES:
             with suppress(UserError):  # FFmpeg reads more than Pillow
                 self.profile = _profile(path)
         end, promised = self.first + self.count, decoder.promised - self._index.hidden
+        has_ended = end == self._index.first + len(self._index.times)  # the file, with the part
         self.damage = {t for t in self._index.damage if t < end or has_ended}
         """Frames at which something did not decode."""
         if self.damage or (has_ended and end < CUT_SHORT * promised):
@@ -405,17 +401,10 @@ class VideoFile(Clip):
             at = spans(sorted(self.damage) or [end])
             self.notes = [*self.notes, f"{path} is damaged at frame {at}{frames}"]
 
-    def _scan(self, part: Range, longest: float, watch: Watch | None) -> bool:
-        """Count and measure the part's frames; return whether the file ends with it."""
-        stored, last, scaler = None, None, VideoReformatter()
-        for number, seconds, frame in self._index.scan():
-            last = number, seconds
-            if not part.has_begun(number, seconds):
-                continue
-            if part.is_over(number, seconds):
-                if not self.count:
-                    raise part.without_frames(self.name)
-                return False
+    def _scan(self, part: Range, longest: float, watch: Watch | None) -> None:
+        """Count and measure the part's frames."""
+        stored, scaler = None, VideoReformatter()
+        for number, seconds, frame in part.select(self.name, self._index.scan()):
             if stored is None:
                 stored, self.first = (frame.height, frame.width), number
                 self._measure(frame)
@@ -432,38 +421,18 @@ class VideoFile(Clip):
                 if (self.count + 1) * sum(one.buffer_size for one in frame.planes) > KEPT_BYTES:
                     self._kept.clear()
             self.count += 1
-        if last is None:
-            raise UserError(f"{self.name} holds no frame that decodes", PLAYABLE)
         if not self.count:
-            raise part.past_the_end(self.name, *last)
-        return True
+            raise UserError(f"{self.name} holds no frame that decodes", PLAYABLE)
 
     def _measure(self, frame: av.VideoFrame) -> None:
         decoder, self.colours = self._index.decoder, Colours.of(frame)
-        try:
+        what = f"{self.name} decodes, but its pixels ({frame.format.name}) cannot be converted"
+        with refusing(f"{what} to RGB", "Export it again as H.264 or ProRes"):
             height, width = decoder.as_shown(frame).shape[:2]
-        except MemoryError:  # PyAV's is an FFmpegError too
-            raise
-        except av.error.FFmpegError as error:
-            raise UserError(
-                f"{self.name} decodes, but its pixels ({frame.format.name}) cannot be converted to "
-                f"RGB ({reason(error)})",
-                "Export it again as H.264 or ProRes",
-            ) from None
         rows, columns = decoder.as_shown(frame, square=False).shape[:2]
-        self.size, self._stored_size = (height, width), (rows, columns)
-        if self.size != self._stored_size:
+        self.size, self.stored_size = (height, width), (rows, columns)
+        if self.size != self.stored_size:
             self.aspect = decoder.aspect if rows == height else 1 / decoder.aspect
-
-    @property
-    def stored_size(self) -> tuple[int, int]:
-        """See Clip."""
-        return self._stored_size
-
-    @property
-    def clock(self) -> Clock:
-        """See Clip."""
-        return self._clock
 
     def stored(self, start: int = 0, as_rgb: bool = True) -> Generator[np.ndarray]:
         """See Clip. Y, Cb and Cr are the file's own, with all their bits."""
@@ -491,49 +460,6 @@ class VideoFile(Clip):
     def times(self) -> Iterable[int]:
         """See Clip."""
         return self._index.times[self.first - self._index.first :][: self.count]
-
-
-class ClipPart(Clip):
-    """A range of a clip of pictures, with their times and names. `VideoFile` reads its own."""
-
-    def __init__(self, clip: Clip, part: Range) -> None:
-        """Find the range's frames.
-
-        Raises:
-            UserError: there is none.
-        """
-        times, part = list(clip.times()), part.timed(clip.clock)
-        moments = [(t, pts * clip.time_base) for t, pts in enumerate(times)]
-        begun = [moment for moment in moments if part.has_begun(*moment)]
-        if not begun:
-            raise part.past_the_end(clip.name, *moments[-1])
-        self.first, self.count = begun[0][0], sum(not part.is_over(*moment) for moment in begun)
-        if not self.count:
-            raise part.without_frames(clip.name)
-        self.whole, self._times = clip, times[self.first :][: self.count]
-        self.name, self.size, self.notes = clip.name, clip.size, clip.notes
-        self.rate, self.time_base, self.profile = clip.rate, clip.time_base, clip.profile
-
-    def frame_name(self, t: int) -> str:
-        """See Clip."""
-        return self.whole.frame_name(t)
-
-    def frames(self, start: int = 0) -> Iterator[Frame]:
-        """See Clip."""
-        return islice(self.whole.frames(self.first + start), max(0, self.count - start))
-
-    def unclipped(self, start: int = 0) -> Iterator[np.ndarray]:
-        """See `losh.core.media.videos.unclipped_frames`."""
-        images = unclipped_frames(self.whole, self.first + start)
-        return islice(images, max(0, self.count - start))
-
-    def times(self) -> Iterable[int]:
-        """See Clip."""
-        return self._times
-
-
-def _cut(clip: Clip, part: Range) -> Clip:
-    return clip if part == WHOLE else ClipPart(clip, part)
 
 
 def spans(numbers: list[int]) -> str:
@@ -581,19 +507,29 @@ def open_clip(
         raise UserError("the clip is a web address", "Download it, and name the file")
     if not path.exists():
         raise UserError(f"{path} does not exist", "Give a video file, or a folder of images")
-    if path.is_dir():
-        return _cut(ImageFolder(path, folder_rate), part)
-    if not path.is_file():
+    if not (path.is_dir() or path.is_file()):
         raise UserError(
             f"{path} is not a regular file, and a clip is read twice", "Save it to a file first"
         )
-    if is_raw(path):
-        return _cut(PictureFile(path, folder_rate), part)
-    if rate is not None:
+    if path.is_dir() or is_raw(path):
+        clip = _cut(PictureClip(path, folder_rate), part)
+    elif rate is not None:
         raise UserError(
             f"--rate is for a folder of images, and {path} is a file with a frame rate of its own",
             "Leave --rate out",
         )
-    if _is_animated_webp(path):
-        return _cut(AnimatedWebP(path), part)
-    return VideoFile(path, part=part, watch=watch)
+    elif _is_animated_webp(path):
+        clip = _cut(AnimatedWebP(path), part)
+    else:
+        clip = VideoFile(path, part=part, watch=watch)
+    clip.is_part = clip.first > 0 or end is not None
+    return clip
+
+
+def _cut(clip: Clip, part: Range) -> Clip:
+    """Narrow a clip of pictures to a range. `VideoFile` does so as it decodes."""
+    if part != WHOLE:
+        moments = enumerate(pts * clip.time_base for pts in clip.times())
+        numbers = [t for t, _ in part.timed(clip.clock).select(clip.name, moments)]
+        clip.first, clip.count = numbers[0], len(numbers)
+    return clip

@@ -49,9 +49,7 @@ def masks_of(folder: Path, video: Path) -> Path:
     return folder / MASKS / f"{name_of(video)}.json"
 
 
-def check_entry(
-    files: OutputPaths, video: Path, sentences: Sequence[str], clip: Clip, is_part: bool
-) -> None:
+def check_entry(files: OutputPaths, video: Path, sentences: Sequence[str], clip: Clip) -> None:
     """Refuse a video that training cannot read, or that would spoil what the dataset has.
 
     Raises:
@@ -85,8 +83,8 @@ def check_entry(
         raise UserError(
             f"{video} has frames that are neither JPEG nor PNG, nor all TIFF", "Convert them"
         )
-    searched = {clip.frame_name(t) or str(t) for t in range(clip.first, clip.first + clip.count)}
-    is_kept = masks.exists() and (is_part or known.keys() - asked)
+    searched = {clip.frame_name(t) or str(t) for t in clip.numbers()}
+    is_kept = masks.exists() and (clip.is_part or known.keys() - asked)
     stored = _read_frames(masks, video).keys() if is_kept else set[str]()
     # A frame of the masks that lacks a sentence's object says that the object is not there.
     for texts, frames, advice in (
@@ -163,7 +161,7 @@ def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
         old = _read_table(folder)
         others, earlier = _rows_of(old, video)
         has_others = _meant(earlier).keys() - {*map(tidy, job.sentences)}
-        is_added = masks.exists() and (job.is_part or has_others)
+        is_added = masks.exists() and (job.clip.is_part or has_others)
         rows = _add_part(part, masks, earlier, job) if is_added else _new_rows(part, earlier, job)
         # What a person changed in the other frames and sentences stays protected.
         has_edits = is_added and (why_kept(masks) or _edited_rows(masks, earlier))

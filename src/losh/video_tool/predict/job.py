@@ -31,8 +31,6 @@ class Job:
     """The clip's file or folder; None where outputs must not tell it."""
     split: str = ""
     """Of the clip in a dataset; empty: the one that it has there, else train."""
-    is_part: bool = False
-    """Whether the clip is a range of a longer one."""
     notes: list[str] = field(default_factory=list)
     """The writers add their warnings, each one line."""
     classes: Sequence[str] = ()

@@ -114,7 +114,7 @@ def _read(path: Path, *stamp: int) -> MergedLabels:
     return MergedLabels(path, [row["name"] for row in data["categories"]], entries, images, head)
 
 
-def check_merge(files: OutputPaths, source: Path, clip: Clip, is_part: bool) -> None:
+def check_merge(files: OutputPaths, source: Path, clip: Clip) -> None:
     """Refuse, without `overwrite`, to lose edited labels, other frames or another video.
 
     Raises:
@@ -138,7 +138,7 @@ def check_merge(files: OutputPaths, source: Path, clip: Clip, is_part: bool) -> 
             raise UserError(f"the labels of {name} in {where} were edited", FORCE)
         if other.exists() and not other.samefile(source):
             raise UserError(f"{where} holds another video called {name}", "Rename one of them")
-        if is_part and (first < clip.first or last >= clip.first + clip.count):
+        if clip.is_part and (first < clip.first or last >= clip.first + clip.count):
             raise UserError(
                 f"{where} holds frames {first} to {last} of {name}, and would lose some",
                 "Mask all of them, or add --overwrite",

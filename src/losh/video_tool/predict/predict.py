@@ -159,8 +159,7 @@ class Session:
             if [*files.requested()] == ["--candidates"]:
                 return Summary(clip.count, [], [*clip.notes])
             targets = [choice.target_in(clip) for choice in choices]
-        named, is_part = subjects.named(expressions), _is_part(request, clip)
-        job = Job(clip, named, self.name, request.path, request.split, is_part)
+        job = Job(clip, subjects.named(expressions), self.name, request.path, request.split)
         classes = () if request.invert else request.classes  # all but the dog is no dog
         job = replace(job, classes=classes, polygons=request.polygons)
         stream = model.track(clip, targets) if targets else model.mask(clip, expressions)
@@ -187,10 +186,9 @@ class Session:
         meter.store_in(clip)
         request.files.check_count(clip.count)
         check_sizes(clip, request.sentences, request.files)
-        is_part = _is_part(request, clip)
         if request.files.dataset:
-            check_entry(request.files, request.path, request.sentences, clip, is_part)
-        check_merge(request.files, request.path, clip, is_part)
+            check_entry(request.files, request.path, request.sentences, clip)
+        check_merge(request.files, request.path, clip)
         held = min(clip.count, self.settings.chunk or clip.count)
         check_memory(clip.name, clip.size, 1 if self.is_zero_shot else held)
         return clip
@@ -261,10 +259,6 @@ def _checked_corrections(request: Request, subjects: Subjects, clip: Clip) -> li
         if isinstance(one, Prompt):
             in_part(one, clip)
     return corrections
-
-
-def _is_part(request: Request, clip: Clip) -> bool:
-    return clip.first > 0 or request.end is not None
 
 
 def as_entry(request: Request) -> Request:

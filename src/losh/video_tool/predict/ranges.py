@@ -1,8 +1,10 @@
 """A range of a clip, by frame numbers, times or timecodes: `--start` and `--end`."""
 
 import re
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from fractions import Fraction
+from typing import TypeVar
 
 from losh.errors import UserError
 from losh.video_tool.predict.timecodes import Clock, Timecode
@@ -12,6 +14,8 @@ Bound = int | str | None
 "10:00:00:05" is a timecode.
 """
 TIME = re.compile(r"(?:[0-9]{1,9}:){0,2}(?:[0-9]{1,9}(?:\.[0-9]{0,9})?|\.[0-9]{1,9})s?")
+Moment = TypeVar("Moment", bound=tuple)
+"""A frame's number and its seconds, and whatever else belongs to it."""
 
 
 @dataclass(frozen=True)
@@ -57,24 +61,32 @@ class Range:
         """Whether a frame is the range's first or a later one."""
         return _has_reached(self.start, number, seconds)
 
-    def is_over(self, number: int, seconds: Fraction) -> bool:
-        """Whether a frame comes after the range."""
-        return self.end is not None and _has_reached(self.end, number, seconds)
+    def select(self, name: str, frames: Iterable[Moment]) -> Iterator[Moment]:
+        """Yield those of a clip's frames that are in the range. It reads one frame beyond.
 
-    def past_the_end(self, name: str, number: int, seconds: Fraction) -> UserError:
-        """Return the error for a clip whose last frame comes before the range."""
-        return UserError(
-            f"--start is {_text(self.start)}, but {name} ends with frame {number} at "
-            f"{_text(seconds)}",
-            "Give an earlier start; frames count from 0",
-        )
-
-    def without_frames(self, name: str) -> UserError:
-        """Return the error for a range that is over at its first frame."""
-        return UserError(
-            f"{name} has no frame from {_text(self.start)} to before {_text(self.end or 0)}",
-            "Give a later --end: the frame at the end is left out",
-        )
+        Raises:
+            UserError: the clip has frames, but none in the range.
+        """
+        number, is_empty = None, True
+        for frame in frames:
+            number, seconds = frame[:2]
+            if not self.has_begun(number, seconds):
+                continue
+            if self.end is not None and _has_reached(self.end, number, seconds):
+                if is_empty:
+                    raise UserError(
+                        f"{name} has no frame from {_text(self.start)} to before {_text(self.end)}",
+                        "Give a later --end: the frame at the end is left out",
+                    )
+                return
+            is_empty = False
+            yield frame
+        if is_empty and number is not None:
+            raise UserError(
+                f"--start is {_text(self.start)}, but {name} ends with frame {number} at "
+                f"{_text(seconds)}",
+                "Give an earlier start; frames count from 0",
+            )
 
 
 def _has_reached(bound: int | Fraction | Timecode, number: int, seconds: Fraction) -> bool:

@@ -22,8 +22,8 @@ from PIL import Image, ImageDraw, ImageFont
 from losh.core.media.containers import open_media
 from losh.core.media.decoding import HDR, Colours
 from losh.core.runtime.files import atomic_write
-from losh.errors import UserError, reason
-from losh.video_tool.predict.clips import Clip, Frame
+from losh.errors import UserError
+from losh.video_tool.predict.clips import Clip, Frame, refusing
 from losh.video_tool.predict.marks import MARK, png_chunk
 from losh.video_tool.predict.sound import PCM, SoundTrack
 from losh.video_tool.predict.timecodes import TRACK_RATES, whole_rate
@@ -285,21 +285,16 @@ def trial_encode(what: str, clip: Clip, encoding: Encoding) -> None:
         UserError: FFmpeg refuses them; it begins with `what`.
     """
     frame = Frame(np.zeros((16, 16, 3), np.uint8), next(iter(clip.times())), 0)
-    try:
-        with (
-            tempfile.TemporaryDirectory() as folder,
-            encoded(Path(folder, "trial"), clip, encoding, is_part=True) as writer,
-        ):
-            writer._encode(av.VideoFrame.from_ndarray(frame.image), frame)
-    except MemoryError:  # PyAV's is an FFmpegError too
-        raise
-    except OSError:  # of the temporary folder, which says nothing of the output
-        pass
-    except av.error.FFmpegError as error:
-        raise UserError(
-            f"{what} cannot hold the frame rate or the sound of {clip.name} ({reason(error)})",
+    with (
+        refusing(
+            f"{what} cannot hold the frame rate or the sound of {clip.name}",
             "Name a file of another ending, or write PNGs instead",
-        ) from None
+        ),
+        suppress(OSError),  # of the temporary folder, which says nothing of the output
+        tempfile.TemporaryDirectory() as folder,
+        encoded(Path(folder, "trial"), clip, encoding, is_part=True) as writer,
+    ):
+        writer._encode(av.VideoFrame.from_ndarray(frame.image), frame)
 
 
 def _shape_pixels(path: Path, clip: Clip) -> None:
@@ -324,13 +319,9 @@ def video_writer(path: Path, clip: Clip) -> Iterator[VideoWriter]:
     Raises:
         UserError: it cannot be written there.
     """
-    try:
-        with atomic_write(path) as part, encoded(part, clip, OVERLAY) as writer:
-            yield writer
-    except MemoryError:  # PyAV's is an FFmpegError too
-        raise
-    except av.error.FFmpegError as error:
-        raise UserError(f"{path} cannot be written ({reason(error)})") from None
+    refusal = refusing(f"{path} cannot be written")
+    with refusal, atomic_write(path) as part, encoded(part, clip, OVERLAY) as writer:
+        yield writer
 
 
 def colour_chunk(clip: Clip) -> bytes:

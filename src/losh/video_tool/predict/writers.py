@@ -7,15 +7,14 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-import av
 import cv2
 import numpy as np
 
 from losh.core.media.drawing import paint, shade
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.manifests import Manifest, digests_of, manifest_of
-from losh.errors import UserError, reason
-from losh.video_tool.predict.clips import Clip
+from losh.errors import UserError
+from losh.video_tool.predict.clips import Clip, refusing
 from losh.video_tool.predict.dataset import dataset_entry, write_runs
 from losh.video_tool.predict.job import Job, Write, file_stem
 from losh.video_tool.predict.labels import write_coco, write_yolo
@@ -84,30 +83,26 @@ def write_outputs(job: Job, frames: Iterable[tuple[int, MaskedFrame]], files: Ou
     wanted = [one for one in files.each(job.sentences) if one[0] in WRITERS]
     # An entry writes as it appears, so it comes last, to end first.
     wanted.sort(key=lambda one: (one[0] in files.shared, one[0] == "--dataset"))
-    try:
-        with ExitStack() as places, ExitStack() as writers:
-            writes, manifests = [], {}
-            stored = writers.enter_context(closing(job.clip.stored()))
-            for option, path, sentence in wanted:
-                place = _place_of(option, path, job, files)
-                if option in ("--dataset", "--yolo", *files.shared) or job.is_download:
-                    part = places.enter_context(place)  # the first three write their own manifests
-                else:
-                    manifest = places.enter_context(atomic_write(manifest_of(path)))
-                    manifests[manifest] = part = places.enter_context(place)
-                writes.append((option, sentence, writers.enter_context(WRITERS[option](part, job))))
-            for t, masked in frames:
-                own = masked if job.clip.aspect == 1 else _as_stored(masked, next(stored))
-                for option, sentence, write in writes:
-                    write(t, masked if option in SQUARE else _alone(own, sentence))
-            writers.close()
-            for manifest, part in manifests.items():
-                Manifest(digests_of(part)).write(manifest)
-    except MemoryError:  # PyAV's is an FFmpegError too
-        raise
-    except (OSError, av.error.FFmpegError) as error:
-        names = ", ".join(str(path) for _, path, _ in wanted)
-        raise Unwritable(f"{names} cannot be written ({reason(error)})") from None
+    names = ", ".join(str(path) for _, path, _ in wanted)
+    refusal = refusing(f"{names} cannot be written", "", OSError, kind=Unwritable)
+    with refusal, ExitStack() as places, ExitStack() as writers:
+        writes, manifests = [], {}
+        stored = writers.enter_context(closing(job.clip.stored()))
+        for option, path, sentence in wanted:
+            place = _place_of(option, path, job, files)
+            if option in ("--dataset", "--yolo", *files.shared) or job.is_download:
+                part = places.enter_context(place)  # the first three write their own manifests
+            else:
+                manifest = places.enter_context(atomic_write(manifest_of(path)))
+                manifests[manifest] = part = places.enter_context(place)
+            writes.append((option, sentence, writers.enter_context(WRITERS[option](part, job))))
+        for t, masked in frames:
+            own = masked if job.clip.aspect == 1 else _as_stored(masked, next(stored))
+            for option, sentence, write in writes:
+                write(t, masked if option in SQUARE else _alone(own, sentence))
+        writers.close()
+        for manifest, part in manifests.items():
+            Manifest(digests_of(part)).write(manifest)
 
 
 def _place_of(
@@ -158,7 +153,7 @@ def _pictures(
         tags = colour_chunk(job.clip)
         yield write_still
         return
-    with encoded(path, job.clip, videos[path.suffix.lower()], job.is_part) as video:
+    with encoded(path, job.clip, videos[path.suffix.lower()], job.clip.is_part) as video:
         yield write_frame
     job.notes.extend(video.notes)
 
