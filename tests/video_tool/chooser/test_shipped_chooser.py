@@ -95,7 +95,7 @@ def test_a_sentence_that_it_would_cut_is_refused():
     model = losh.load("losh_sam2", device="cpu")
     with pytest.raises(UserError, match="only the beginning"):
         model.check_wording([fits, cut])
-    assert model.is_cut(cut) and not model.is_cut(fits)
+    assert model.segmenter.is_cut(cut) and not model.segmenter.is_cut(fits)
 
 
 def test_it_chooses_by_default_one_object_several_or_none(two_people):

@@ -68,7 +68,7 @@ def test_the_picture_shows_the_candidates_in_order_and_needs_no_tracking(run, tr
 
 def test_a_box_needs_neither_a_search_nor_its_weights(run, tracker):
     assert "150 MB" in run("--masks m --box 5:50,1.5,80,64")
-    assert tracker.followed == [losh.Prompt(5, box=(50, 1.5, 80, 64))] and not tracker.searches
+    assert tracker.followed == [[losh.Prompt(5, box=(50, 1.5, 80, 64))]] and not tracker.searches
 
 
 def test_a_box_needs_no_tagger(place, monkeypatch):
@@ -121,7 +121,7 @@ def test_a_number_gives_a_correction_to_one_of_several_sentences(run):
 
 def test_in_a_part_frames_count_as_in_the_whole_clip(run, tracker):
     assert "in frame 4" in run("--masks m --start 3 --point 4:70,5")
-    assert tracker.followed == [losh.Prompt(1, point=(70, 5))] and len(masks("m")) == 3
+    assert tracker.followed == [[losh.Prompt(1, point=(70, 5))]] and len(masks("m")) == 3
 
 
 def test_an_inverse_is_corrected_by_its_object(run):

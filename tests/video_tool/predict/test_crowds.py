@@ -162,7 +162,7 @@ def test_an_object_is_resized_as_its_whole_mask_is(size):
 
 def test_hundreds_of_candidates_are_counted_and_not_listed():
     options = [Candidate(n / 400, [encode_mask(discs() == 1)]) for n in range(400, 100, -1)]
-    line = Choice.of(Ranking("all", options, True, 200), None).describe("all")
+    line = Choice.of(Ranking("all", options, True, 200)).describe("all")
     assert line == '"all": 200 of 300 candidates, scores 0.50 to 1.00'
 
 

@@ -19,7 +19,7 @@ from losh.video_tool.demo.masking import stored_masks
 from losh.video_tool.demo.session import NO_MASKS, Search
 from losh.video_tool.predict.candidate_picture import draw_tiles
 from losh.video_tool.predict.clips import Clip
-from losh.video_tool.predict.corrections import Part
+from losh.video_tool.predict.corrections import Correction
 from losh.video_tool.predict.video import COLOURS
 from losh.video_tool.pretrained.prompts import Prompt
 
@@ -106,7 +106,7 @@ class CorrectionPanel:
 
     def connect(
         self,
-        track: Callable[[Search, tuple[Part, ...], Any], Search],
+        track: Callable[[Search, Correction, Any], Search],
         show: Callable[[Search], Values],
         fail: Callable[[UserError, str], Values],
         **event: Any,
@@ -118,7 +118,7 @@ class CorrectionPanel:
         """
         bar = gr.Progress()  # Gradio finds it among a function's defaults
 
-        def correct(search: Search, parts: tuple[Part, ...], t: int, progress: Any) -> Values:
+        def correct(search: Search, parts: Correction, t: int, progress: Any) -> Values:
             search = replace(search, corner=None)
             try:
                 if all(isinstance(part, Prompt) and part.exclude for part in parts):

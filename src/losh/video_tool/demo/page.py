@@ -21,7 +21,7 @@ from losh.video_tool.demo.masking import (
 from losh.video_tool.demo.session import NO_MASKS, Result, Search, Upload
 from losh.video_tool.demo.storage import Storage
 from losh.video_tool.predict.clips import VideoFile
-from losh.video_tool.predict.corrections import Choice, Part
+from losh.video_tool.predict.corrections import Choice, Correction
 from losh.video_tool.predict.inverse import Subjects, rank
 from losh.video_tool.predict.model import Model
 from losh.video_tool.predict.settings import READY_MODEL
@@ -111,10 +111,10 @@ def build_page(
         cleared = dict.fromkeys([*outputs, state]) | (panel.cleared() if panel else {})
         return values | cleared | {message: note}
 
-    def track(search: Search, parts: tuple[Part, ...], progress: Any) -> Search:
+    def track(search: Search, parts: Correction, progress: Any) -> Search:
         """Mask the clip, and add the result to the search."""
         folder = storage.new_folder()
-        correction = parts if search.results else None  # the first result is the model's own
+        correction = parts if search.results else ()  # the first result is the model's own
         choice = Choice.of(search.ranking, correction) if search.ranking else None
         given = Path(search.path), search.sentence, search.short, folder, max_seconds
         with keeping([*search.files, folder], progress):
@@ -149,7 +149,7 @@ def build_page(
             video, subjects = open_clip(given.path), Subjects.of([sentence], False, True)
             expressions = model.expressions(subjects.searched, short.strip() or None)
             with keeping(given.files, progress):
-                (ranking,) = rank(model, video, expressions)
+                (ranking,) = rank(model.corrector(), video, expressions)
             search = replace(search, ranking=ranking, is_inverse=bool(subjects.inverted))
             chosen = tuple(range(1, len(ranking.chosen) + 1))
             search = track(search, chosen, progress)

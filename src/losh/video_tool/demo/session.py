@@ -7,7 +7,7 @@ from typing import NamedTuple
 import pandas as pd
 
 from losh.video_tool.candidates.candidate import Ranking
-from losh.video_tool.predict.corrections import Part
+from losh.video_tool.predict.corrections import Correction
 from losh.video_tool.pretrained.prompts import Prompt
 
 NO_MASKS = "there are no masks yet, or the demo was started again", 'Click "Mask it"'
@@ -31,7 +31,7 @@ class Upload(NamedTuple):
 class Result(NamedTuple):
     """One masking of the clip."""
 
-    parts: tuple[Part, ...]
+    parts: Correction
     """The candidates, boxes and points that were tracked."""
     folder: Path
     notes: list[str]

@@ -1,19 +1,14 @@
 """The user's corrections: candidates' numbers, boxes and points in place of the model's choice."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from typing import Self
 
 from losh.errors import UserError
-from losh.video_tool.candidates.candidate import Ranking
+from losh.video_tool.candidates.candidate import Candidate, Ranking, Target
+from losh.video_tool.predict.clips import Clip
 from losh.video_tool.pretrained.prompts import Prompt
-
-if TYPE_CHECKING:
-    from losh.video_tool.candidates.candidate import Candidate, Target
-    from losh.video_tool.predict.clips import Clip
 
 AUTO = "auto"
 """As a value of an option: this sentence is not corrected."""
@@ -26,27 +21,16 @@ CLOSE = 0.5
 """The share of the best candidate's score above which the second is named (our choice)."""
 Part = int | Prompt
 """A candidate's number from 1, a box or a point."""
-Correction = Part | tuple[Part, ...] | None
-"""All parts describe one mask; None leaves the choice to the model."""
+Correction = tuple[Part, ...]
+"""All parts describe one mask; none leave the choice to the model."""
 _LISTED = 8
 """Candidates that a line names one by one."""
 
 
-def parts_of(correction: Correction) -> tuple[Part, ...]:
-    """Return a correction as a tuple."""
-    if correction is None:
-        return ()
-    return correction if isinstance(correction, tuple) else (correction,)
-
-
-def needs_search(correction: Correction) -> bool:
+def needs_search(parts: Correction) -> bool:
     """Whether a correction builds on candidates: it picks some, or shows no object itself."""
-    parts = parts_of(correction)
-    return any(isinstance(part, int) for part in parts) or not any(map(_includes, parts))
-
-
-def _includes(part: Part) -> bool:
-    return isinstance(part, int) or not part.exclude
+    prompts = [part for part in parts if isinstance(part, Prompt)]
+    return len(prompts) < len(parts) or all(prompt.exclude for prompt in prompts)
 
 
 def in_part(prompt: Prompt, clip: Clip) -> Prompt:
@@ -69,14 +53,15 @@ def in_part(prompt: Prompt, clip: Clip) -> Prompt:
 class Choice:
     """What is tracked for a sentence, and among which candidates."""
 
-    target: Target
-    """Its prompts count frames as the user does, from the whole clip's first."""
-    ranking: Ranking | None = None
+    ranking: Ranking | None
     """None where boxes or points made the search needless."""
+    chosen: Sequence[Candidate] = ()
+    prompts: Sequence[Prompt] = ()
+    """They count frames as the user does, from the whole clip's first."""
     is_corrected: bool = False
 
     @classmethod
-    def of(cls, ranking: Ranking | None, correction: Correction = None) -> Choice:
+    def of(cls, ranking: Ranking | None, parts: Correction = ()) -> Self:
         """Apply a correction. Points that only exclude correct the model's own choice.
 
         Args:
@@ -85,42 +70,31 @@ class Choice:
         Raises:
             UserError: there is no candidate of that number.
         """
-        parts = parts_of(correction)
         chosen: list[Candidate] = []
-        if needs_search(correction):
+        if needs_search(parts):
             assert ranking is not None
             chosen = [ranking.pick(n) for n in parts if isinstance(n, int)] or ranking.chosen
             if not chosen:
-                return cls(None, ranking)
-        prompts = [part for part in parts if isinstance(part, Prompt)]
-        target: list[Candidate | Prompt] = [*chosen, *prompts]
-        return cls(target if len(target) > 1 else target[0], ranking, bool(parts))
-
-    @property
-    def _parts(self) -> Sequence[Candidate | Prompt]:
-        if isinstance(self.target, Sequence):
-            return self.target
-        return [] if self.target is None else [self.target]
+                return cls(ranking)
+        return cls(ranking, chosen, [one for one in parts if isinstance(one, Prompt)], bool(parts))
 
     @property
     def is_close(self) -> bool:
         """Whether the model chose one candidate by itself, and the next has a similar score."""
         options = self.ranking.options if self.ranking else []
-        is_alone = not self.is_corrected and len(options) > 1 and self.target is options[0]
+        is_alone = not self.is_corrected and len(self.chosen) == 1 < len(options)
         return is_alone and options[1].score > CLOSE * options[0].score
 
     def target_in(self, clip: Clip) -> Target:
         """Return the target for `Model.track` on a clip, which may be a part of a longer one."""
-        parts = [in_part(one, clip) if isinstance(one, Prompt) else one for one in self._parts]
-        return parts if len(parts) > 1 else next(iter(parts), None)
+        return [*self.chosen, *(in_part(prompt, clip) for prompt in self.prompts)]
 
     def describe(self, sentence: str, how: str = "--pick 1 takes it") -> str:
         """Return one line about it; `how` says how to take the nearest if nothing fits."""
         options = self.ranking.options if self.ranking else []
-        if not self._parts:
+        chosen, prompts = self.chosen, _counted(self.prompts)
+        if not (chosen or prompts):
             return Ranking(sentence, options, fits=False).nothing_fits(how)
-        chosen = [one for one in self._parts if not isinstance(one, Prompt)]
-        prompts = _counted([one for one in self._parts if isinstance(one, Prompt)])
         if not chosen:
             return f'"{sentence}": the object of {prompts}'
         numbers = ", ".join(str(options.index(one) + 1) for one in chosen[:_LISTED])
@@ -149,7 +123,7 @@ def parse_corrections(
     boxes: Sequence[str],
     points: Sequence[str] = (),
     excluded: Sequence[str] = (),
-) -> list[Correction]:
+) -> list[Correction | None]:
     """Return the corrections of `count` sentences from --pick, --box, --point and --exclude.
 
     With one sentence all values are its own. With several, "2=VALUE" is the second one's, and
@@ -168,8 +142,7 @@ def parse_corrections(
     for option, (values, parse) in options.items():
         for place, value in _by_sentence(option, values, count):
             found[place] += [] if value == AUTO else parse(value)
-    unique = [tuple(dict.fromkeys(parts)) for parts in found]
-    return [parts if len(parts) > 1 else next(iter(parts), None) for parts in unique]
+    return [tuple(dict.fromkeys(parts)) or None for parts in found]
 
 
 def _by_sentence(option: str, values: Sequence[str], count: int) -> list[tuple[int, str]]:

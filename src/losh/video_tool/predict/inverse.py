@@ -6,7 +6,7 @@ import re
 from collections.abc import Generator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 import numpy as np
 
@@ -117,16 +117,10 @@ class Subjects:
                 yield replace(masked, masks=masks, scores=scores, streams=streams, parts=parts)
 
 
-class Corrected(Protocol):
-    """What `rank` needs of a `losh.Model`."""
-
-    def corrector(self) -> CandidateModel: ...
-
-
-def rank(model: Corrected, clip: Clip, expressions: Sequence[Expression]) -> list[Ranking]:
+def rank(model: CandidateModel, clip: Clip, expressions: Sequence[Expression]) -> list[Ranking]:
     """Rank each searched sentence's candidates; of FOREGROUND, all sure ones are chosen."""
     groups = [KINDS if one.long == FOREGROUND else (one,) for one in expressions]
-    found = iter(model.corrector().propose(clip, [one for group in groups for one in group]))
+    found = iter(model.propose(clip, [one for group in groups for one in group]))
     return [_joined([next(found) for _ in KINDS]) if g is KINDS else next(found) for g in groups]
 
 

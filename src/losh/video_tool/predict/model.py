@@ -159,7 +159,7 @@ class Model:
         """
         clip, (subjects, pairs) = clip_of(frames), self._read(sentence, short)
         if self.correctable and FOREGROUND in subjects.searched:
-            targets = [ranking.chosen for ranking in rank(self, clip, pairs)]
+            targets = [ranking.chosen for ranking in rank(self.corrector(), clip, pairs)]
             yield from subjects.apply(self.track(clip, targets, streams=streams))
         else:
             yield from subjects.apply(self.mask(clip, pairs, streams))
@@ -204,7 +204,8 @@ class Model:
             UserError: the model is not `correctable`, or frames or a sentence cannot be used.
         """
         subjects, pairs = self._read(sentence, short)
-        found = dict(zip(subjects.places, rank(self, clip_of(frames), pairs), strict=True))
+        clip = clip_of(frames)
+        found = dict(zip(subjects.places, rank(self.corrector(), clip, pairs), strict=True))
         return [found.get(i, Ranking(text, [], False)) for i, text in enumerate(subjects.sentences)]
 
     def track(
@@ -269,7 +270,7 @@ class Model:
         if not self.reads_short:
             return [Expression(*pair) for pair in zip(sentences, shorts or sentences, strict=True)]
         shorts = shorts or self._shortened(sentences)
-        is_cut = self.corrector().is_prompt_cut if self.correctable else self.is_cut
+        is_cut = self.corrector().is_prompt_cut if self.correctable else self.segmenter.is_cut
         for text in filter(is_cut, shorts):
             raise _too_long("short expression", text)
         return [Expression(*pair) for pair in zip(sentences, shorts, strict=True)]
@@ -294,7 +295,7 @@ class Model:
         """
         searched = Subjects.of(sentences, False, False).searched
         for sentence in searched:
-            if self.is_cut(sentence):
+            if self.segmenter.is_cut(sentence):
                 raise _too_long("sentence", sentence)
             if self._trained_words is not None:
                 require_trained_subject(sentence, self._trained_words)
@@ -304,10 +305,6 @@ class Model:
     def unknown_words(self, sentences: Sequence[str]) -> list[str]:
         """Return the words that the weights never saw, in their order, if the model can tell."""
         return self.segmenter.unknown_words(sentences)
-
-    def is_cut(self, sentence: str) -> bool:
-        """Return True if the text encoder reads only the beginning of the sentence."""
-        return self.segmenter.is_cut(sentence)
 
 
 def _checked(

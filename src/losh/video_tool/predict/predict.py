@@ -23,7 +23,7 @@ from losh.errors import UserError, memory_advice
 from losh.networks.losh.header import is_zero_shot_file
 from losh.video_tool.predict.candidate_picture import draw_candidates
 from losh.video_tool.predict.clips import Clip, open_clip, spans
-from losh.video_tool.predict.corrections import Choice, Correction, in_part, needs_search, parts_of
+from losh.video_tool.predict.corrections import Choice, Correction, in_part, needs_search
 from losh.video_tool.predict.dataset import check_entry, name_of
 from losh.video_tool.predict.inverse import Subjects, rank
 from losh.video_tool.predict.job import Job
@@ -77,8 +77,8 @@ class Request:
     """The short expression of each sentence; None or empty: the workflow's rule makes it."""
     rate: float | None = None
     """Frames per second of a folder of images."""
-    corrections: Sequence[Correction] = ()
-    """One per sentence, or none. Their frames count from the whole clip's first."""
+    corrections: Sequence[Correction | None] = ()
+    """One or None per sentence, or none. Their frames count from the whole clip's first."""
     invert: bool = False
     """Give one mask, of all that no sentence means."""
     start: Bound = None
@@ -95,7 +95,7 @@ class Request:
     @property
     def is_corrected(self) -> bool:
         """Whether it needs a model with candidates."""
-        return bool(self.files.candidates) or any(one is not None for one in self.corrections)
+        return bool(self.files.candidates) or any(self.corrections)
 
 
 class Session:
@@ -153,8 +153,8 @@ class Session:
         expressions = self._expressions(model, subjects, request.shorts, read)
         targets = None
         if model.correctable:
-            rankings = rank(model, clip, expressions) if read else repeat(None, len(expressions))
-            choices = [Choice.of(*pair) for pair in zip(rankings, corrections, strict=True)]
+            rankings = rank(model.corrector(), clip, expressions) if read else repeat(None)
+            choices = [*map(Choice.of, rankings, corrections)]
             self._show(choices, subjects.searched, clip, files.candidates)
             if [*files.requested()] == ["--candidates"]:
                 return Summary(clip.count, [], [*clip.notes])
@@ -252,10 +252,11 @@ class Session:
 
 def _checked_corrections(request: Request, subjects: Subjects, clip: Clip) -> list[Correction]:
     """Return the correction of each sentence that is searched for; refuse an impossible one."""
-    corrections = subjects.of_searched(request.corrections or [None] * len(request.sentences))
-    if sum(map(bool, corrections)) < sum(map(bool, request.corrections)):
+    given = request.corrections or [None] * len(request.sentences)
+    corrections = [one or () for one in subjects.of_searched(given)]
+    if sum(map(bool, corrections)) < sum(map(bool, given)):
         raise UserError("the background takes no correction", "Correct the other sentences")
-    for one in chain(*map(parts_of, corrections)):
+    for one in chain(*corrections):
         if isinstance(one, Prompt):
             in_part(one, clip)
     return corrections
