@@ -31,7 +31,7 @@ def model(untrained: Path) -> losh.Model:
 
 
 def test_the_page_gets_playable_videos_masks_and_numbers(model, clip, tmp_path):
-    notes, table = mask_clip(model, clip, SENTENCE, "the square", tmp_path, 0.21)
+    notes, table = mask_clip(model, open_upload(clip, 0.21, None), SENTENCE, "the square", tmp_path)
     assert notes[0] == "masked 6 frames"
     assert {path.name for path in tmp_path.iterdir()} == {"overlay.mp4", "streams.mp4", "masks.zip"}
     for name, width in (("overlay.mp4", 80), ("streams.mp4", 3 * 480)):
@@ -55,8 +55,8 @@ def test_the_page_gets_playable_videos_masks_and_numbers(model, clip, tmp_path):
 
 
 def test_every_format_is_exported_from_the_stored_masks(model, clip, tmp_path):
-    mask_clip(model, clip, f"everything except {SENTENCE}", "the square", tmp_path, 9)
     video = open_upload(clip, 9, None)
+    mask_clip(model, video, f"everything except {SENTENCE}", "the square", tmp_path)
     files = {label: export(video, tmp_path, label, True, "ours")[0] for label in FORMATS}
     assert all(file.stat().st_size for file in files.values())
     with zipfile.ZipFile(files["Cut-out, PNGs"]) as archive:
@@ -78,7 +78,8 @@ def test_a_model_of_others_masks_by_one_stream(clip, tmp_path, monkeypatch):
     raw["zero_shot"] |= save_ready_models(tmp_path / "ready")
     (tmp_path / "params.yaml").write_text(yaml.safe_dump(raw))
     monkeypatch.chdir(tmp_path)
-    _, table = mask_clip(losh.load("clipseg"), clip, SENTENCE, "", tmp_path / "page", 9)
+    video = open_upload(clip, 9, None)
+    _, table = mask_clip(losh.load("clipseg"), video, SENTENCE, "", tmp_path / "page")
     assert set(table["stream"]) == {"long"} and len(table) == 6
     said: list[str] = []
     files, model = OutputPaths(masks=tmp_path / "masks"), Path("clipseg")
@@ -93,13 +94,13 @@ def test_a_model_of_others_masks_by_one_stream(clip, tmp_path, monkeypatch):
 def test_what_cannot_be_used_is_one_line(model, clip, tmp_path, sentence, short, seconds, named):
     """The last of six frames begins at 0.2 s."""
     with one_line_error(named):
-        mask_clip(model, clip, sentence, short, tmp_path, seconds)
+        mask_clip(model, open_upload(clip, seconds, None), sentence, short, tmp_path)
     assert list(tmp_path.iterdir()) == []
 
 
-def test_frames_beyond_the_longest_side_are_refused(model, clip, tmp_path):
+def test_frames_beyond_the_longest_side_are_refused(clip):
     with one_line_error("80 x 64"):
-        mask_clip(model, clip, SENTENCE, "", tmp_path, 9, max_side=79)
+        open_upload(clip, 9, 79)
 
 
 def test_a_file_that_is_no_video_gets_advice_that_the_page_takes(tmp_path):

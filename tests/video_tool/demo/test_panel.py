@@ -26,7 +26,7 @@ def test_masks_of_the_stored_size_are_drawn_on_the_stretched_frame(gr, tmp_path,
     tracker = TwoHalves(monkeypatch)
     path = source(str(tmp_path / "wide.mp4"), sample_aspect_ratio=Fraction(3, 2))
     video, said = open_clip(path), ("the square", "square")
-    notes = mask_clip(losh.load("losh_sam2"), path, *said, tmp_path, 9)
+    notes = mask_clip(losh.load("losh_sam2"), video, *said, tmp_path)
     results = (Result((), tmp_path, *notes),)
     with gr.Blocks(analytics_enabled=False):
         panel = CorrectionPanel(lambda path: video, gr.State())

@@ -27,7 +27,7 @@ def serving(example: Path, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Ite
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     monkeypatch.setattr("losh.video_tool.demo.page.REAL_EXAMPLE", (example, "the square"))
     pytest.importorskip("gradio", reason="Gradio is not installed: pip install '.[demo]'")
-    blocks = build_page(losh.load("losh_sam2"), folder / "results", 1, 1)
+    blocks = build_page(losh.load("losh_sam2"), folder / "results", 1, 1, None)
     _, url, _ = blocks.launch(
         server_name="127.0.0.1", prevent_thread_lock=True, ssr_mode=False, **blocks.look
     )

@@ -90,14 +90,7 @@ def shows_streams(model: Model) -> bool:
 
 
 def mask_clip(
-    model: Model,
-    path: Path,
-    sentence: str,
-    short: str,
-    folder: Path,
-    max_seconds: float,
-    max_side: int | None = None,
-    choice: Choice | None = None,
+    model: Model, clip: Clip, sentence: str, short: str, folder: Path, choice: Choice | None = None
 ) -> tuple[list[str], pd.DataFrame]:
     """Mask a clip; write overlay.mp4, streams.mp4 and masks.zip into `folder`.
 
@@ -114,8 +107,7 @@ def mask_clip(
     """
     subjects = Subjects.of([sentence], False, model.correctable)
     expressions = model.expressions(subjects.searched, short.strip() or None)
-    clip, masks = open_upload(path, max_seconds, max_side), folder / "masks"
-    texts = {"long": sentence}
+    texts, masks = {"long": sentence}, folder / "masks"
     if shows_streams(model) and not subjects.inverted:
         texts |= {"short": expressions[0].short}
         texts |= {"joint": f"both, by the rule {model.settings.rule}"}

@@ -53,18 +53,12 @@ ASK_BEFORE_LEAVING = """() => addEventListener("beforeunload", event => {
 
 
 def build_page(
-    model: Model,
-    results: Path,
-    max_megabytes: float,
-    max_seconds: float,
-    max_side: int | None = None,
-    made_by: str = "a model",
+    model: Model, results: Path, max_megabytes: float, max_seconds: float, max_side: int | None
 ) -> Any:
     """Return the page, a gradio.Blocks whose `look` holds further arguments of `launch`.
 
     Args:
         results: folder for results.
-        made_by: the model's name, for exported labels.
     """
     import gradio as gr
 
@@ -103,7 +97,7 @@ def build_page(
             folder = storage.new_folder()
             preview = playable(open_clip(path), folder)
         except UserError as error:
-            return {source: Upload(path, is_refused=True), clip: None} | fail(error, path)
+            return {source: Upload(path), clip: None} | fail(error, path)
         values = {source: Upload(path, folder), clip: str(preview)}
         if search and search.path == path and search.results[-1].folder.exists():
             return values | show(search)
@@ -116,9 +110,9 @@ def build_page(
         folder = storage.new_folder()
         correction = parts if search.results else ()  # the first result is the model's own
         choice = Choice.of(search.ranking, correction) if search.ranking else None
-        given = Path(search.path), search.sentence, search.short, folder, max_seconds
         with keeping([*search.files, folder], progress):
-            notes, table = mask_clip(model, *given, max_side=max_side, choice=choice)
+            video = open_clip(search.path)
+            notes, table = mask_clip(model, video, search.sentence, search.short, folder, choice)
         return replace(search, results=(*search.results, Result(parts, folder, notes, table)))
 
     def show(search: Search) -> dict[Any, Any]:
@@ -173,7 +167,7 @@ def build_page(
                 raise UserError(*NO_MASKS)
             video, folder = open_clip(search.path), search.results[-1].folder
             with keeping(search.files, progress):
-                file, notes = export(video, folder, label, invert, made_by)
+                file, notes = export(video, folder, label, invert, model.name)
         except UserError as error:
             return fail(error, search.path if search else "")
         return {exported: str(file), message: _html([f"wrote {file.name}", *notes], search.path)}

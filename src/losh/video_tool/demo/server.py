@@ -62,7 +62,7 @@ def serve(
         os.environ["GRADIO_ANALYTICS_ENABLED"] = "False"
         os.environ["GRADIO_TEMP_DIR"] = f"{folder}/uploads"
         results = Path(folder) / "results"
-        page = build_page(loaded, results, max_megabytes, max_seconds, max_side, loaded.name)
+        page = build_page(loaded, results, max_megabytes, max_seconds, max_side)
         try:
             with _starting(host, port):
                 _, url, _ = page.queue(max_size=MAX_QUEUE).launch(

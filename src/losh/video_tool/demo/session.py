@@ -20,7 +20,6 @@ class Upload(NamedTuple):
     """The file as it was sent, not what the player shows."""
     folder: Path | None = None
     """Holds a copy for the player, if browsers cannot play the file."""
-    is_refused: bool = False
 
     @property
     def files(self) -> list[Path]:
