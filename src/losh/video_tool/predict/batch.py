@@ -2,9 +2,10 @@
 
 import difflib
 import shlex
-from collections.abc import Callable, Collection, Iterator
+import sys
+from collections.abc import Collection, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from pathlib import Path
 
 from losh.core.media.pictures import frame_count, is_raw
@@ -19,10 +20,9 @@ from losh.video_tool.predict.marks import is_marked
 from losh.video_tool.predict.merged_labels import ENTRIES, read_merged
 from losh.video_tool.predict.objects import join_tracks
 from losh.video_tool.predict.outputs import KINDS, OutputPaths
-from losh.video_tool.predict.predict import Request, Session, Summary
+from losh.video_tool.predict.predict import Request, Session
 from losh.video_tool.predict.ranges import Range
 from losh.video_tool.predict.receipts import Receipts
-from losh.video_tool.predict.settings import check_sentences
 from losh.video_tool.predict.writers import Unwritable
 
 NAME = "{video}"
@@ -30,16 +30,6 @@ NAME = "{video}"
 PER_SENTENCE = ("short", "class")
 """Optional columns of a table."""
 VIDEO_ENDINGS = (*MOVIES, ".gif", ".flv", ".3gp", ".ogv", ".m2ts", ".mxf", ".y4m")
-
-
-@dataclass
-class Outcome:
-    """The videos of a folder by what became of them."""
-
-    masked: list[str] = field(default_factory=list)
-    skipped: list[str] = field(default_factory=list)
-    """Their outputs were there already."""
-    failed: list[str] = field(default_factory=list)
 
 
 def videos_in(folder: Path, stills: bool = False) -> list[Path]:
@@ -51,10 +41,10 @@ def videos_in(folder: Path, stills: bool = False) -> list[Path]:
     paths = visible(folder)
     files = {path for path in paths if (stills and is_image(path)) or _is_video(path)}
     files = {path for path in files if not is_marked(path)}
-    if not stills and sum(map(is_image, {*paths} - files)) > len(files):
-        return []
     if stills:
         return [path for path in paths if path in files]
+    if sum(map(is_image, {*paths} - files)) > len(files):
+        return []
     return [p for p in paths if p in files or _is_folder_of_frames(p)]
 
 
@@ -73,18 +63,11 @@ def is_still(path: Path) -> bool:
     return is_image(path) and not _is_video(path)
 
 
-def predict_folder(
-    session: Session,
-    request: Request,
-    table: Path | None,
-    report: Callable[[Summary | UserError], None],
-    stills: bool = False,
-) -> Outcome:
-    """Mask each video of the folder `request.path`.
+def predict_folder(session: Session, request: Request, table: Path | None, stills: bool) -> bool:
+    """Mask each video of the folder `request.path`, and print what happens; False if one fails.
 
     Args:
         table: has the sentences of each video; None: all get those of `request`.
-        report: receives each video's summary, or the error that names it.
         stills: each picture is a video.
 
     Raises:
@@ -108,7 +91,6 @@ def predict_folder(
     Range.parse(request.start, request.end)
     wanted: list[tuple[str, Request | UserError]]
     if table is None:
-        check_sentences(request.sentences, request.shorts)
         wanted = [
             (path.name, replace(request, path=path)) for path in videos_in(request.path, stills)
         ]
@@ -118,7 +100,8 @@ def predict_folder(
     else:
         wanted = list(_requests_of(table, request))
     session.check_wording(request.sentences)
-    outcome, names, receipts = Outcome(), dict[str, str](), Receipts(session)
+    names, receipts = dict[str, str](), Receipts(session)
+    done, failed, masked = [], [], 0
     for number, (label, one) in enumerate(wanted, 1):
         try:
             if isinstance(one, UserError):
@@ -131,7 +114,7 @@ def predict_folder(
             one = replace(one, files=for_video(files, name), rate=rate)
             one = replace(one, files=receipts.missing(one))
             if not one.files.requested():
-                outcome.skipped.append(label)
+                done.append(name)
                 continue
             session.say(f"video {number} of {len(wanted)}: {label}")
             summary = session.predict(one)
@@ -140,27 +123,25 @@ def predict_folder(
             raise
         except (UserError, OSError) as error:
             session.check_wording(request.sentences)  # which would fail for every video
-            outcome.failed.append(label)
-            report(UserError(f"{label}: {error}"))
+            failed.append(label)
+            print(f"error: {label}: {error}", file=sys.stderr)
         else:
-            outcome.masked.append(label)
-            report(summary)
-    done = {name for name, label in names.items() if label not in outcome.failed}
+            done.append(name)
+            masked += 1
+            summary.show()
     if joined and joined != request.files.tracks and done:
-        labels = {*outcome.masked, *outcome.skipped}
-        found = (
-            name_of(one.path)
-            for label, one in wanted
-            if label in labels and isinstance(one, Request)
-        )
-        join_tracks((own.with_name(f"{name}.csv") for name in found), joined)
-    for option in shared:
-        if old := [
-            name for name in read_merged(paths[option]).entries if name.casefold() not in done
-        ]:
-            what = f"{paths[option]} also has an earlier run's labels of {', '.join(old)}"
-            report(Summary(0, [], [f"{what}; delete it to start again"]))
-    return outcome
+        join_tracks((own.with_name(f"{name}.csv") for name in done), joined)
+    ours = {*map(str.casefold, done)}
+    for path in (paths[option] for option in shared):
+        if old := [name for name in read_merged(path).entries if name.casefold() not in ours]:
+            what = f"{path} also has an earlier run's labels of {', '.join(old)}"
+            print(f"note: {what}; delete it to start again", file=sys.stderr)
+    print(f"videos: {masked} masked, {len(done) - masked} done before", end="")
+    print(f", {len(failed)} failed: {', '.join(failed)}" if failed else "")
+    if request.files.dataset and done:
+        folder = shlex.quote(str(request.files.dataset))
+        print(f"look at the masks: losh check-data {folder} --sheet sheet.png")
+    return not failed
 
 
 def _flat(files: OutputPaths) -> OutputPaths:

@@ -5,6 +5,7 @@ The network's libraries take seconds to import. They come last, after all other 
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
@@ -63,6 +64,13 @@ class Summary:
     """The part of the pixels that each sentence's masks cover; empty if nothing was tracked."""
     notes: list[str]
     """Warnings, each one line."""
+
+    def show(self) -> None:
+        """Print it."""
+        for note in self.notes:
+            print(f"note: {note}", file=sys.stderr)
+        if covered := ", ".join(f"{100 * part:.1f} %" for part in self.covered):
+            print(f"the masks cover {covered} of the pixels of {self.frames} frames", flush=True)
 
 
 @dataclass(frozen=True)

@@ -24,9 +24,7 @@ def read_subject_table(evaluated: Path) -> SubjectTable:
             one["name"],
             str(one["labelled_frames"]),
             *(_both(one["splits"].get(split)) for split in splits),
-            _gain(one["choice"]),
-            _clips(one["choice"]),
-            _answer(one["choice"]),
+            *_choice_cells(one["choice"]),
         ]
         for one in subjects
     ]
@@ -47,20 +45,15 @@ def _both(scores: dict[str, float] | None) -> str:
     return f"{scores['untrained']:.2f} / {'-' if head is None else f'{head:.2f}'}"
 
 
-def _gain(choice: dict[str, Any] | None) -> str:
-    return "-" if choice is None or choice.get("gain") is None else f"{choice['gain']:+.3f}"
-
-
-def _clips(choice: dict[str, Any] | None) -> str:
-    if choice is None or choice.get("paired_clips") is None:
-        return "-"
-    return f"{choice['paired_clips']} + {choice['unpaired_clips']}"
-
-
-def _answer(choice: dict[str, Any] | None) -> str:
+def _choice_cells(choice: dict[str, Any] | None) -> list[str]:
     if choice is None:
-        return "losh_sam2 (not in training)"
-    return ("head" if choice["uses_head"] else "losh_sam2") + " *" * (not choice["held_out"])
+        return ["-", "-", "losh_sam2 (not in training)"]
+    gain, paired = choice.get("gain"), choice.get("paired_clips")
+    return [
+        "-" if gain is None else f"{gain:+.3f}",
+        "-" if paired is None else f"{paired} + {choice['unpaired_clips']}",
+        ("head" if choice["uses_head"] else "losh_sam2") + " *" * (not choice["held_out"]),
+    ]
 
 
 def _notes(subjects: list[dict[str, Any]]) -> list[str]:
