@@ -78,11 +78,6 @@ class MergedLabels:
             _digests_of_files(self.path, self.entries[name], self.classes) if is_described else {}
         )
 
-    def is_edited(self, name: str, digests: dict[str, str]) -> bool:
-        """Whether a video's labels, which have these digests, are not known to be as written."""
-        written = read_manifest(self.path, name).digests or entry_digests(self.entries[name])
-        return not (written and written.items() <= digests.items())
-
 
 def read_merged(path: Path) -> MergedLabels:
     """Read a file or folder of several videos; any other gives an empty one.
@@ -134,7 +129,8 @@ def check_merge(files: OutputPaths, source: Path, clip: Clip) -> None:
             continue
         entry, where = old.entries[name], f"{option} {path}"
         other, (first, last) = _folder_of(path) / entry["file_name"], entry["frames"]
-        if old.is_edited(name, digests):
+        written = read_manifest(path, name).digests or entry_digests(entry)
+        if not (written and written.items() <= digests.items()):
             raise UserError(f"the labels of {name} in {where} were edited", FORCE)
         if other.exists() and not other.samefile(source):
             raise UserError(f"{where} holds another video called {name}", "Rename one of them")

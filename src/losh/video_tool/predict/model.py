@@ -267,13 +267,12 @@ class Model:
                 there is no tagger to make it.
         """
         sentences, shorts = _checked(sentence, short)
-        if not self.reads_short:
-            return [Expression(*pair) for pair in zip(sentences, shorts or sentences, strict=True)]
-        shorts = shorts or self._shortened(sentences)
-        is_cut = self.corrector().is_prompt_cut if self.correctable else self.segmenter.is_cut
-        for text in filter(is_cut, shorts):
-            raise _too_long("short expression", text)
-        return [Expression(*pair) for pair in zip(sentences, shorts, strict=True)]
+        if self.reads_short:
+            shorts = shorts or self._shortened(sentences)
+            is_cut = self.corrector().is_prompt_cut if self.correctable else self.segmenter.is_cut
+            for text in filter(is_cut, shorts):
+                raise _too_long("short expression", text)
+        return [Expression(*pair) for pair in zip(sentences, shorts or sentences, strict=True)]
 
     def _shortened(self, sentences: list[str]) -> list[str]:
         from losh.short_text.shorten import shorten  # spaCy takes a second

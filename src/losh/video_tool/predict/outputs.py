@@ -261,16 +261,13 @@ def mask_folder(path: Path, option: str) -> Iterator[Path]:
     """
     path = path.resolve()  # replace the directory, not a link to it
     path.parent.mkdir(parents=True, exist_ok=True)
-    part = Path(tempfile.mkdtemp(dir=path.parent, prefix=".part-"))
-    try:
-        yield part
-        part.chmod(0o755)
+    with tempfile.TemporaryDirectory(dir=path.parent, prefix=".part-") as part:
+        yield Path(part)
+        os.chmod(part, 0o755)
         if path.exists():
             _refuse_other_files(path, option)
             shutil.rmtree(path)
-        part.rename(path)
-    finally:
-        shutil.rmtree(part, ignore_errors=True)
+        os.rename(part, path)
 
 
 def write_masks(folder: Path, name: str, masks: np.ndarray) -> None:

@@ -125,14 +125,14 @@ def _check_zero_shot(section: Any, where: str) -> ZeroShotParams:
     from pydantic import ValidationError
 
     from losh.core.params import ZeroShotParams
-    from losh.core.params.section import explain
+    from losh.core.params.section import refusal
 
     try:
         return ZeroShotParams.model_validate(
             dict(section) if isinstance(section, Mapping) else section
         )
     except ValidationError as error:
-        raise UserError(f"{where}: {explain(error, 'zero_shot')}") from None
+        raise refusal(error, where, "zero_shot") from None
 
 
 def find_model(model: str | Path | None) -> Path:
