@@ -5,6 +5,7 @@ The network's libraries take seconds to import. They come last, after all other 
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
@@ -23,7 +24,7 @@ from losh.errors import UserError, memory_advice
 from losh.networks.losh.header import is_zero_shot_file
 from losh.video_tool.predict.candidate_picture import draw_candidates
 from losh.video_tool.predict.clips import Clip, open_clip, spans
-from losh.video_tool.predict.corrections import Choice, Correction, in_part, needs_search, parts_of
+from losh.video_tool.predict.corrections import Choice, Correction, in_part, needs_search
 from losh.video_tool.predict.dataset import check_entry, name_of
 from losh.video_tool.predict.inverse import Subjects, rank
 from losh.video_tool.predict.job import Job
@@ -64,6 +65,13 @@ class Summary:
     notes: list[str]
     """Warnings, each one line."""
 
+    def show(self) -> None:
+        """Print it."""
+        for note in self.notes:
+            print(f"note: {note}", file=sys.stderr)
+        if covered := ", ".join(f"{100 * part:.1f} %" for part in self.covered):
+            print(f"the masks cover {covered} of the pixels of {self.frames} frames", flush=True)
+
 
 @dataclass(frozen=True)
 class Request:
@@ -77,8 +85,8 @@ class Request:
     """The short expression of each sentence; None or empty: the workflow's rule makes it."""
     rate: float | None = None
     """Frames per second of a folder of images."""
-    corrections: Sequence[Correction] = ()
-    """One per sentence, or none. Their frames count from the whole clip's first."""
+    corrections: Sequence[Correction | None] = ()
+    """One or None per sentence, or none. Their frames count from the whole clip's first."""
     invert: bool = False
     """Give one mask, of all that no sentence means."""
     start: Bound = None
@@ -95,7 +103,7 @@ class Request:
     @property
     def is_corrected(self) -> bool:
         """Whether it needs a model with candidates."""
-        return bool(self.files.candidates) or any(one is not None for one in self.corrections)
+        return bool(self.files.candidates) or any(self.corrections)
 
 
 class Session:
@@ -153,14 +161,13 @@ class Session:
         expressions = self._expressions(model, subjects, request.shorts, read)
         targets = None
         if model.correctable:
-            rankings = rank(model, clip, expressions) if read else repeat(None, len(expressions))
-            choices = [Choice.of(*pair) for pair in zip(rankings, corrections, strict=True)]
+            rankings = rank(model.corrector(), clip, expressions) if read else repeat(None)
+            choices = [*map(Choice.of, rankings, corrections)]
             self._show(choices, subjects.searched, clip, files.candidates)
             if [*files.requested()] == ["--candidates"]:
                 return Summary(clip.count, [], [*clip.notes])
             targets = [choice.target_in(clip) for choice in choices]
-        named, is_part = subjects.named(expressions), _is_part(request, clip)
-        job = Job(clip, named, self.name, request.path, request.split, is_part)
+        job = Job(clip, subjects.named(expressions), self.name, request.path, request.split)
         classes = () if request.invert else request.classes  # all but the dog is no dog
         job = replace(job, classes=classes, polygons=request.polygons)
         stream = model.track(clip, targets) if targets else model.mask(clip, expressions)
@@ -187,10 +194,9 @@ class Session:
         meter.store_in(clip)
         request.files.check_count(clip.count)
         check_sizes(clip, request.sentences, request.files)
-        is_part = _is_part(request, clip)
         if request.files.dataset:
-            check_entry(request.files, request.path, request.sentences, clip, is_part)
-        check_merge(request.files, request.path, clip, is_part)
+            check_entry(request.files, request.path, request.sentences, clip)
+        check_merge(request.files, request.path, clip)
         held = min(clip.count, self.settings.chunk or clip.count)
         check_memory(clip.name, clip.size, 1 if self.is_zero_shot else held)
         return clip
@@ -254,17 +260,14 @@ class Session:
 
 def _checked_corrections(request: Request, subjects: Subjects, clip: Clip) -> list[Correction]:
     """Return the correction of each sentence that is searched for; refuse an impossible one."""
-    corrections = subjects.of_searched(request.corrections or [None] * len(request.sentences))
-    if sum(map(bool, corrections)) < sum(map(bool, request.corrections)):
+    given = request.corrections or [None] * len(request.sentences)
+    corrections = [one or () for one in subjects.of_searched(given)]
+    if sum(map(bool, corrections)) < sum(map(bool, given)):
         raise UserError("the background takes no correction", "Correct the other sentences")
-    for one in chain(*map(parts_of, corrections)):
+    for one in chain(*corrections):
         if isinstance(one, Prompt):
             in_part(one, clip)
     return corrections
-
-
-def _is_part(request: Request, clip: Clip) -> bool:
-    return clip.first > 0 or request.end is not None
 
 
 def as_entry(request: Request) -> Request:
