@@ -85,9 +85,9 @@ def test_intersection_forms_by_hand() -> None:
 def test_covered_counts_what_lies_beyond_the_edge_as_empty() -> None:
     mask = torch.ones(1, 1, 3, 5, dtype=torch.bool)
     mask[..., 0, 0] = False
-    assert covered(mask, 2).tolist() == [[[[0.75, 1, 0.5], [0.5, 0.5, 0.25]]]]
-    assert covered(torch.zeros(0, 2, 3, 5), 2).shape == (0, 2, 2, 3)
-    assert covered(torch.ones(1, 2, 4), 2).tolist() == [[[1, 1]]]
+    assert covered(mask, 2, (2, 3)).tolist() == [[[[0.75, 1, 0.5], [0.5, 0.5, 0.25]]]]
+    assert covered(torch.zeros(0, 2, 3, 5), 2, (2, 3)).shape == (0, 2, 2, 3)
+    assert covered(torch.ones(1, 2, 4), 2, (1, 3)).tolist() == [[[1, 1, 0]]]
 
 
 def test_cell_loss_by_hand() -> None:
@@ -140,7 +140,7 @@ def test_masks_are_compared_at_the_stride_that_is_asked_for() -> None:
     """All terms of one layer against the same functions on targets and logits of that size."""
     output, targets = run(small_model()), random_targets((2, 1))
     losses = criterion(consistency=0, auxiliary=False, mask_stride=4)(output, targets)
-    small = [dataclasses.replace(t, masks=covered(t.masks, 4)) for t in targets]
+    small = [dataclasses.replace(t, masks=covered(t.masks, 4, (10, 14))) for t in targets]
     video = dataclasses.replace(output.video, pad=output.video.pad[..., :10, :14])
     expected = criterion(consistency=0, auxiliary=False)(
         dataclasses.replace(output, video=video), small

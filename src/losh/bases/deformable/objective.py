@@ -25,7 +25,7 @@ from losh.networks.losh.losses import (
     focal_loss,
     matched_masks,
     matched_pairs,
-    target_masks,
+    padded,
 )
 from losh.networks.losh.structures import Indices, LayerPred, Targets, tensor_like
 
@@ -117,14 +117,8 @@ class OneObject(Objective):
                 boxes = boxes_of_masks(masks) * visible[:, None]
             else:
                 boxes = target.given_boxes[None][: len(masks)]
-            prepared.append(
-                OneTarget(
-                    masks=target_masks(Targets(masks, 0, target.visible), size),
-                    referred=0 if len(masks) else -1,
-                    visible=visible,
-                    boxes=boxes,
-                )
-            )
+            referred = 0 if len(masks) else -1
+            prepared.append(OneTarget(padded(masks, size), referred, visible, boxes))
         return prepared
 
     def comparison_size(self, size: tuple[int, int]) -> tuple[int, int]:

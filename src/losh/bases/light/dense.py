@@ -250,13 +250,12 @@ class DenseObjective(Objective):
 
     def prepare_targets(self, targets: list[Targets], size: tuple[int, int]) -> list[Targets]:
         """See Objective: `masks` and `void` become shares of a cell. Padding is void."""
-        height, width = self.comparison_size(size)
+        grid = self.comparison_size(size)
         prepared = []
         for one in targets:
             mask = one.masks[one.referred] if one.referred >= 0 else one.masks.sum(0) < 0
             known = 1 - (torch.zeros_like(mask) if one.void is None else one.void).float()
-            both = covered(torch.stack([mask * known, known]), self.stride)
-            inside, share = F.pad(both, (0, width - both.shape[-1], 0, height - both.shape[-2]))
+            inside, share = covered(torch.stack([mask * known, known]), self.stride, grid)
             prepared.append(Targets(inside[None], 0, one.visible, void=1 - share))
         return prepared
 

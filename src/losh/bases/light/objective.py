@@ -9,14 +9,7 @@ from torch import Tensor
 from losh.bases.light.parameters import Losses
 from losh.bases.light.proposals import MASK_STRIDE
 from losh.networks.losh.contract import Objective
-from losh.networks.losh.losses import (
-    Loss,
-    covered,
-    dice_loss,
-    focal_loss,
-    matched_masks,
-    target_masks,
-)
+from losh.networks.losh.losses import Loss, covered, dice_loss, focal_loss, matched_masks
 from losh.networks.losh.structures import Indices, LayerPred, Targets, size_of
 
 SHARPNESS = 4
@@ -40,7 +33,7 @@ class LightObjective(Objective):
 
     def prepare_targets(self, targets: list[Targets], size: tuple[int, int]) -> list[Targets]:
         grid = self.comparison_size(size)
-        return [replace(target, masks=_on_grid(target, MASK_STRIDE, grid)) for target in targets]
+        return [replace(t, masks=covered(t.masks, MASK_STRIDE, grid)) for t in targets]
 
     def match_cost(
         self, pred: LayerPred, targets: list[Targets], size: tuple[int, int]
@@ -69,7 +62,8 @@ class LightObjective(Objective):
         """See Objective: objectness, which no text changes, once per stream like the others."""
         logits, pad = outputs[0]  # [B, K, h, w]
         grid = size_of(logits.shape[-2:])
-        wanted = torch.stack([_on_grid(t, strides[0], grid).sum(0).clamp(max=1) for t in targets])
+        shares = (covered(target.masks, strides[0], grid) for target in targets)
+        wanted = torch.stack([share.sum(0).clamp(max=1) for share in shares])
         cells = F.binary_cross_entropy_with_logits(logits, wanted, reduction="none")
         total = (cells.sum((2, 3)) / (~pad).sum((2, 3)).clamp(min=1)).sum()
         return {"objectness": Loss(total * len(outputs), "frames", self.params.objectness)}
@@ -93,8 +87,3 @@ def _dice(logits: Tensor, target: Targets) -> Tensor:
     """Dice coefficients of masks [K, N, h, w] with a prepared target's n instances: [K, N, n]."""
     masks, truth = logits.sigmoid().flatten(2), target.masks.flatten(2).permute(1, 2, 0)
     return (2 * masks @ truth + 1) / (masks.sum(2, keepdim=True) + truth.sum(1, keepdim=True) + 1)
-
-
-def _on_grid(target: Targets, stride: int, grid: tuple[int, int]) -> Tensor:
-    """Return the part of each cell that each instance covers, [n, K, *grid]."""
-    return target_masks(replace(target, masks=covered(target.masks, stride)), grid)

@@ -33,7 +33,6 @@ from losh.networks.losh.losses import (
     frame_chunks,
     matched_masks,
     resized,
-    target_masks,
 )
 from losh.networks.losh.structures import (
     Indices,
@@ -230,8 +229,7 @@ class MTTRObjective(Objective):
         grid, shared = self.comparison_size(size), {}
         for target in targets:
             if id(target.masks) not in shared:
-                on_grid = replace(target, masks=covered(target.masks, self.params.mask_stride))
-                shared[id(target.masks)] = target_masks(on_grid, grid)
+                shared[id(target.masks)] = covered(target.masks, self.params.mask_stride, grid)
         return [replace(target, masks=shared[id(target.masks)]) for target in targets]
 
     def comparison_size(self, size: tuple[int, int]) -> tuple[int, int]:

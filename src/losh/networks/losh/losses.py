@@ -16,7 +16,7 @@ from torch import Tensor
 from torchvision.ops import sigmoid_focal_loss
 
 from losh import nn
-from losh.networks.losh.structures import Indices, Targets
+from losh.networks.losh.structures import Indices, Targets, size_of
 
 ALPHA, GAMMA = 0.25, 2.0
 """Parameters of every focal loss (arXiv 1708.02002); published for all bases."""
@@ -58,10 +58,10 @@ def frame_chunks(logits: Tensor, size: tuple[int, int]) -> list[slice]:
     return [slice(first, first + step) for first in range(0, frames, step)]
 
 
-def target_masks(target: Targets, size: tuple[int, int]) -> Tensor:
-    """Pad a clip's masks [n, K, H_i, W_i] with zeros -> float [n, K, H, W]."""
-    height, width = target.masks.shape[-2:]
-    return F.pad(target.masks.float(), (0, size[1] - width, 0, size[0] - height))
+def padded(masks: Tensor, size: tuple[int, int]) -> Tensor:
+    """Pad a clip's masks [..., H_i, W_i] with zeros below and on the right: float [..., *size]."""
+    height, width = masks.shape[-2:]
+    return F.pad(masks.float(), (0, size[1] - width, 0, size[0] - height))
 
 
 def matched_pairs(indices: list[Indices], device: torch.device) -> tuple[Tensor, Tensor]:
@@ -85,15 +85,15 @@ def matched_masks(targets: list[Targets], indices: list[Indices]) -> Tensor:
     )
 
 
-def covered(masks: Tensor, stride: int) -> Tensor:
+def covered(masks: Tensor, stride: int, grid: tuple[int, int]) -> Tensor:
     """Return the part of each cell of `stride` x `stride` px that a mask covers.
 
-    [..., H, W] -> float [..., ceil(H / stride), ceil(W / stride)]. What lies beyond the lower or
-    right edge counts as not covered.
+    [..., H, W] -> float [..., *grid]. What lies beyond the lower or right edge is not covered.
     """
     height, width = masks.shape[-2:]
     whole = F.pad(masks.float(), (0, -width % stride, 0, -height % stride))
-    return F.avg_pool2d(whole.flatten(0, -3)[:, None], stride)[:, 0].unflatten(0, masks.shape[:-2])
+    cells = F.avg_pool2d(whole.flatten(0, -3)[:, None], stride)[:, 0]
+    return padded(cells.unflatten(0, masks.shape[:-2]), grid)
 
 
 def focal_loss(logits: Tensor, masks: Tensor) -> Tensor:
@@ -110,7 +110,6 @@ def dice_loss(logits: Tensor, masks: Tensor) -> Tensor:
 
 def intersection_coefficient(long: Tensor, short: Tensor, form: Form) -> Tensor:
     """Return how much of the long mask lies inside the short one: logits [..., H, W] -> [...]."""
-    long, short = torch.broadcast_tensors(long, short)
     return 1 - nn.intersection_loss(long, short, "none", form=form)
 
 
@@ -122,7 +121,6 @@ def intersection_loss(
     Divided by the number of pairs it is the released loss. An empty long mask costs nothing.
     `counted` (bool [P]) says which pairs count; None: all.
     """
-    long, short = torch.broadcast_tensors(long, short)
     outside = nn.intersection_loss(long, short, "none", form=form)
     return outside.sum() if counted is None else (outside * counted).sum()
 
@@ -166,22 +164,12 @@ def cell_reference_loss(log_p: Tensor, targets: list[Targets], stride: int) -> T
     """
     losses = []
     for clip, target in zip(log_p, targets, strict=True):
-        size = clip.shape[1:3]
-        inside = (
-            covered(torch.ones_like(target.masks[:1, :1]), stride)
-            if len(target.masks)
-            else clip.new_ones((1, 1, *size))
-        )
-        wanted = (
-            covered(target.masks[target.referred], stride)
-            if target.referred >= 0
-            else clip.new_zeros((len(clip), *size))
-        )
-        # [K, h_i, w_i] -> [K, h, w]: smaller clips of the batch are padded.
-        inside, wanted = (
-            F.pad(x, (0, size[1] - x.shape[-1], 0, size[0] - x.shape[-2]))
-            for x in (inside[0], wanted)
-        )
+        grid = size_of(clip.shape[1:3])
+        inside, wanted = clip.new_ones((1, *grid)), clip.new_zeros((len(clip), *grid))
+        if len(target.masks):  # their size tells where the padding begins
+            inside = covered(torch.ones_like(target.masks[0, :1]), stride, grid)
+        if target.referred >= 0:
+            wanted = covered(target.masks[target.referred], stride, grid)
         weight = inside * (EMPTY_CELL + (1 - EMPTY_CELL) * wanted)
         entropy = -(wanted * clip[..., 0] + (1 - wanted) * clip[..., 1])
         losses.append(((weight * entropy).sum((1, 2)) / weight.sum((1, 2)).clamp(min=1e-6)).sum())

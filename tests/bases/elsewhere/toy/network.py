@@ -9,7 +9,7 @@ from torch import Tensor, nn
 from losh.core.params import ModelParams
 from losh.networks.backbones.backbone import Backbone
 from losh.networks.losh.contract import Objective, RVOSPipeline, StraightToOriginal
-from losh.networks.losh.losses import Loss, dice_loss, resized, target_masks
+from losh.networks.losh.losses import Loss, dice_loss, padded, resized
 from losh.networks.losh.structures import (
     Indices,
     InputFormat,
@@ -46,7 +46,7 @@ class ToyObjective(Objective):
         prepared = []
         for target in targets:
             chosen = [target.referred] if target.referred >= 0 else []
-            masks = target_masks(target, size)[chosen]  # [0 or 1, K, H, W]
+            masks = padded(target.masks, size)[chosen]  # [0 or 1, K, H, W]
             boxes = masks.new_zeros(masks.shape[1], 4)
             for k in range(masks.shape[1]):
                 if chosen and masks[0, k].any():
