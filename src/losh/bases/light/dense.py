@@ -17,7 +17,7 @@ from losh.bases.light.parameters import Losses, Parameters
 from losh.bases.light.proposals import MASK_STRIDE, ContextBlock
 from losh.core.params import ModelParams
 from losh.networks.losh.contract import Objective, RVOSPipeline, StraightToOriginal
-from losh.networks.losh.layers import DecoderLayer, EncoderLayer, TextProjection, sine_position
+from losh.networks.losh.layers import DecoderLayer, EncoderLayer, TextProjection, cells_and_words
 from losh.networks.losh.losses import Loss, covered, resized
 from losh.networks.losh.structures import (
     Indices,
@@ -213,19 +213,6 @@ class DenseLight(RVOSPipeline):
     def mask_rule(self, protocol: str) -> StraightToOriginal:
         """See RVOSPipeline; one rule for all protocols."""
         return StraightToOriginal(self.params.mask_stride)
-
-
-def cells_and_words(cells: Tensor, pad: Tensor, text: TextFeats) -> Tokens:
-    """Follow each frame's cells [M, hw, D], whose padding is [M, h, w], by its clip's words."""
-    frames = len(cells) // len(text.words)
-    words, no_word = (x.repeat_interleave(frames, 0) for x in (text.words, text.pad))
-    position = sine_position(pad, cells.shape[2]).flatten(2).transpose(1, 2)
-    return Tokens(
-        x=torch.cat([cells, words.to(cells.dtype)], 1),
-        pos=F.pad(position, (0, 0, 0, words.shape[1])),
-        pad=torch.cat([pad.flatten(1), no_word], 1),
-        shapes=[size_of(pad.shape[1:])],
-    )
 
 
 def coordinates(pad: Tensor) -> Tensor:

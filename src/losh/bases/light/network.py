@@ -14,20 +14,14 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from losh.bases.light.dense import DenseLight, cells_and_words
+from losh.bases.light.dense import DenseLight
 from losh.bases.light.objective import LightObjective
 from losh.bases.light.parameters import Parameters
 from losh.bases.light.proposals import MASK_STRIDE, Proposals, link_frames, redundancy
 from losh.core.params import ModelParams
 from losh.networks.losh.contract import RVOSPipeline, StraightToOriginal
-from losh.networks.losh.layers import DecoderLayer, EncoderLayer, TextProjection
-from losh.networks.losh.structures import (
-    InputFormat,
-    LayerPred,
-    TextFeats,
-    Tokens,
-    VideoFeats,
-)
+from losh.networks.losh.layers import DecoderLayer, EncoderLayer, TextProjection, cells_and_words
+from losh.networks.losh.structures import InputFormat, LayerPred, TextFeats, Tokens, VideoFeats
 from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.recipe import ALIGNED_STRIDE, STRIDE
 

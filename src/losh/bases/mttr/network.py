@@ -20,8 +20,8 @@ from losh.networks.losh.layers import (
     DecoderLayer,
     EncoderLayer,
     TextProjection,
+    cells_and_words,
     group_norm,
-    sine_position,
     xavier_matrices,
 )
 from losh.networks.losh.losses import (
@@ -34,15 +34,7 @@ from losh.networks.losh.losses import (
     matched_masks,
     resized,
 )
-from losh.networks.losh.structures import (
-    Indices,
-    LayerPred,
-    Targets,
-    TextFeats,
-    Tokens,
-    VideoFeats,
-    size_of,
-)
+from losh.networks.losh.structures import Indices, LayerPred, Targets, TextFeats, Tokens, VideoFeats
 from losh.networks.losh.text_encoder import TextEncoder
 
 GROUPS = 8  # of the spatial decoder's norms; released
@@ -89,18 +81,8 @@ class MTTR(RVOSPipeline):
 
         [B, K, D, h, w] and [B, S, D] -> M = B * K rows of h * w + S tokens.
         """
-        # [B, K, ...] -> [M, ...]
         level, pad = video.levels[-1].flatten(0, 1), video.pads[-1].flatten(0, 1)
-        frames = video.levels[-1].shape[1]
-        visual = level.flatten(2).transpose(1, 2)  # [M, D, h, w] -> [M, hw, D]
-        words = text.words.repeat_interleave(frames, 0)  # [B, S, D] -> [M, S, D]
-        position = sine_position(pad, self.d_model).flatten(2).transpose(1, 2)  # -> [M, hw, D]
-        return Tokens(
-            x=torch.cat([visual, words.to(visual.dtype)], 1),
-            pos=F.pad(position, (0, 0, 0, words.shape[1])),
-            pad=torch.cat([pad.flatten(1), text.pad.repeat_interleave(frames, 0)], 1),
-            shapes=[size_of(level.shape[-2:])],
-        )
+        return cells_and_words(level.flatten(2).transpose(1, 2), pad, text)
 
     @property
     def encoder_layers(self) -> nn.ModuleList:

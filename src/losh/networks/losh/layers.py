@@ -11,11 +11,12 @@ from itertools import product
 from typing import Any, cast
 
 import torch
+import torch.nn.functional as F
 from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 
 from losh.core.params import PipelineParams
-from losh.networks.losh.structures import Tokens
+from losh.networks.losh.structures import TextFeats, Tokens, size_of
 from losh.networks.products import with_fast_products
 from losh.nn import Attention as PlainAttention
 
@@ -191,6 +192,19 @@ def sine_position(pad: Tensor, channels: int, offset: float = 0.0) -> Tensor:
     columns = (columns + offset) / (columns[:, :, -1:] + EPSILON) * (2 * math.pi)
     wavelength = _wavelengths(channels // 2, pad.device)
     return torch.cat([_waves(rows, wavelength), _waves(columns, wavelength)], dim=1)
+
+
+def cells_and_words(cells: Tensor, pad: Tensor, text: TextFeats) -> Tokens:
+    """Follow each frame's cells [M, hw, D], whose padding is [M, h, w], by its clip's words."""
+    frames = len(cells) // len(text.words)
+    words, no_word = (x.repeat_interleave(frames, 0) for x in (text.words, text.pad))
+    position = sine_position(pad, cells.shape[2]).flatten(2).transpose(1, 2)
+    return Tokens(
+        x=torch.cat([cells, words.to(cells.dtype)], 1),
+        pos=F.pad(position, (0, 0, 0, words.shape[1])),
+        pad=torch.cat([pad.flatten(1), no_word], 1),
+        shapes=[size_of(pad.shape[1:])],
+    )
 
 
 def text_position(pad: Tensor, channels: int) -> Tensor:
