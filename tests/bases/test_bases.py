@@ -53,7 +53,7 @@ def test_without_cross_attention_the_long_stream_is_the_pipeline_alone(base: str
         pair, single = run(both, batch, text, words((7, 2), seed=1)), run(alone, batch, text)
         pipeline = alone.base
         video = pipeline.encode_video(batch.frames, batch.pad)
-        video = pipeline.select_frames(video, batch.annotated)
+        video = pipeline.project(video.select(batch.annotated))
         projected = pipeline.encode_text(text)
         tokens = pipeline.fuse(video, projected)
         memory = tokens.x

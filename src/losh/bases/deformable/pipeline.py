@@ -207,9 +207,6 @@ class DeformablePipeline(RVOSPipeline):
         given = tokens.maps(scores)[: self.input_projections.num_backbone_levels]
         return tuple(x[:, 0].unflatten(0, (clips, -1)) for x in given)
 
-    def referred_prob(self, pred: LayerPred) -> Tensor:
-        return pred.scores[..., 0].sigmoid()
-
 
 GROUPS = 32
 

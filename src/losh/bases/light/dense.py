@@ -204,9 +204,6 @@ class DenseLight(RVOSPipeline):
             layers.append(pred.each(lambda y: y.unflatten(0, video.pad.shape[:2])))
         return layers
 
-    def referred_prob(self, pred: LayerPred) -> Tensor:
-        return pred.scores[..., 0].sigmoid()
-
     def objective(self) -> DenseObjective:
         return DenseObjective(self.params.losses, self.params.mask_stride)
 

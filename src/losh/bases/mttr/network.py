@@ -15,7 +15,7 @@ from torch import Tensor, nn
 
 from losh.bases.mttr.parameters import Losses, Parameters
 from losh.core.params import ModelParams
-from losh.networks.losh.contract import EnlargeAndCut, Objective, RVOSPipeline
+from losh.networks.losh.contract import Objective, RVOSPipeline
 from losh.networks.losh.layers import (
     DecoderLayer,
     EncoderLayer,
@@ -134,10 +134,6 @@ class MTTR(RVOSPipeline):
 
     def objective(self) -> MTTRObjective:
         return MTTRObjective(self.params.losses)
-
-    def mask_rule(self, protocol: str) -> EnlargeAndCut:
-        """See RVOSPipeline; one rule for all protocols."""
-        return EnlargeAndCut()
 
 
 class SpatialDecoder(nn.Module):

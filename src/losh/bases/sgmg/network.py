@@ -58,8 +58,7 @@ class SgMg(DeformablePipeline):
         self.word_projection = TextProjection(text_width, width, params.dropout)
         self.sentence_projection = TextProjection(text_width, width, params.dropout)
         self.refiner = MaskRefiner(self.backbone.channels[:2])
-        coarsest = self.backbone.strides[0] * 2**params.feature_levels
-        self.min_side = (SMALLEST - 1) * coarsest + 1  # gives the coarsest map SMALLEST cells
+        self.min_side = params.min_side
 
     @staticmethod
     def input_format(training: bool) -> InputFormat:
@@ -190,8 +189,6 @@ def masks_of(patches: Tensor) -> Tensor:
     return cells.movedim((-4, -3), (-3, -1)).flatten(-4, -3).flatten(-2)
 
 
-SMALLEST = 3
-"""Rows and columns that a map needs: its edges are found by a convolution without padding."""
 SIGMA = 7.0
 """Width of the Gaussian in cells of the finest level; published."""
 
@@ -229,7 +226,7 @@ class LowFrequencyModulation(nn.Module):
         )
 
     def forward(self, x: Tensor, damping: Tensor | None = None) -> tuple[Tensor, Tensor]:
-        """Enhance a map [M, C, h, w] of at least 3 x 3 cells.
+        """Enhance a map [M, C, h, w]. It needs 3 x 3 cells, since `laplace` does not pad.
 
         Also returns the Gaussian [1, 1, h, w], which is the next modulation's `damping`. None: a
         new one.

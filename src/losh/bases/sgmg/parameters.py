@@ -24,5 +24,5 @@ class Parameters(DeformableParams):
 
     @property
     def min_side(self) -> int:
-        """Smallest side of an input, in pixels."""
+        """Smallest side of an input, in pixels: it gives the coarsest map 3 cells."""
         return 8 * 2**self.feature_levels + 1

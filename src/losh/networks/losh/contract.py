@@ -2,7 +2,7 @@
 
 A base has three parts: the network (`RVOSPipeline`), its targets and losses (`Objective`), and the
 way from mask logits to masks of the original size (`MaskRule`; both published rules are here). LoSh
-doubles the batch between `select_frames` and `fuse` (long stream first) and runs the layers of the
+doubles the batch between `project` and `fuse` (long stream first) and runs the layers of the
 encoder, with its own between them. Only `fuse` and `decode` have no default; examples/own_base
 wraps an existing network.
 """
@@ -177,24 +177,8 @@ class RVOSPipeline(nn.Module, ABC):
         pads = [resize_pad(pad, x.shape[-2:]) for x in levels]
         return VideoFeats(levels, pads, list(self.backbone.strides), pad)
 
-    def select_frames(
-        self, video: VideoFeats, annotated: Tensor, rows: Tensor | None = None
-    ) -> VideoFeats:
-        """Keep and project the annotated frames, and repeat each clip for its expressions.
-
-        Args:
-            video: [B, T, ...].
-            annotated: [B, K] long.
-            rows: [E] long, the clip of each expression; None: one expression per clip.
-
-        Returns:
-            Features [E, K, ...].
-        """
-        video = self.project(video.select(annotated))
-        return video if rows is None else video.pick(rows)
-
     def project(self, video: VideoFeats) -> VideoFeats:
-        """Do what is done once per frame [B, K, ...], not per expression; nothing by default."""
+        """Work on the annotated frames [B, K, ...] once, not per expression; nothing by default."""
         return video
 
     def encode_text(self, text: TextFeats) -> TextFeats:

@@ -140,7 +140,8 @@ class LoSh(TwoStreams):
     def _video(self, clips: Clips, video: VideoFeats | None) -> tuple[VideoFeats, VideoFeats]:
         """Return the features of all frames, and those of each expression's annotated frames."""
         video = video or self.base.encode_video(clips.frames, clips.pad, clips.features)
-        return video, self.base.select_frames(video, clips.annotated, clips.rows)
+        selected = self.base.project(video.select(clips.annotated))
+        return video, selected if clips.rows is None else selected.pick(clips.rows)
 
     def _text(self, text: Text, clips: Clips) -> TextFeats:
         features = self.text_encoder(text.ids, text.mask) if isinstance(text, TextIds) else text

@@ -108,7 +108,7 @@ class VideoFeats(Tensors):
     """[B, T, H, W] bool, of the network input."""
     maps: list[Tensor] = field(default_factory=list)
     """Each [B, T, C, h, w], finest first: projected levels, still without words, where a pipeline
-    makes them in `select_frames` and needs the raw levels too.
+    makes them in `project` and needs the raw levels too.
     """
     extra: list[Tensor] = field(default_factory=list)
     """More results of a pipeline's `project`, each [B, T, ...]."""
