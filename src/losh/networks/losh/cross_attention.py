@@ -5,7 +5,6 @@ from collections.abc import Sequence
 import torch
 from torch import Tensor
 
-from losh.core.params import PipelineParams
 from losh.networks.losh.layers import Attention
 from losh.networks.losh.structures import Tokens
 from losh.nn import Layout, LongShortAttention, ResidualAttention
@@ -18,7 +17,7 @@ class ShortAttention(ResidualAttention):
     (ReferFormer at 360x640) would take 0.7 GB per frame. Dropout on a CPU stores a quarter of that.
 
     Args:
-        params: sizes of the base pipeline.
+        dim, heads, dropout: as for `LongShortAttention`.
         levels: the encoder's levels whose tokens take part, 0 = finest, and with them the words
             where words are tokens; None: all.
         aligned: start with identity projections, so that a token attends to the similar tokens of
@@ -26,9 +25,9 @@ class ShortAttention(ResidualAttention):
     """
 
     def __init__(
-        self, params: PipelineParams, levels: Sequence[int] | None = None, aligned: bool = False
+        self, dim: int, heads: int, dropout: float, levels: Sequence[int] | None, aligned: bool
     ) -> None:
-        super().__init__(Attention(params.d_model, params.num_heads, params.dropout), aligned)
+        super().__init__(Attention(dim, heads, dropout), aligned)
         self.levels = levels
 
     def forward(  # type: ignore[override]
@@ -53,14 +52,13 @@ class CrossBlock(LongShortAttention):
     long: ShortAttention
 
     def __init__(
-        self, params: PipelineParams, levels: Sequence[int] | None = None, aligned: bool = False
+        self, dim: int, heads: int, dropout: float, levels: Sequence[int] | None, aligned: bool
     ) -> None:
-        self._levels, start = levels, "aligned" if aligned else "zero"
-        super().__init__(params.d_model, params.num_heads, dropout=params.dropout, start=start)
+        self._levels = levels
+        super().__init__(dim, heads, dropout=dropout, start="aligned" if aligned else "zero")
 
     def _make_layer(self, dim: int, heads: int, dropout: float, aligned: bool) -> ShortAttention:
-        sizes = {"d_model": dim, "num_heads": heads, "dropout": dropout}
-        return ShortAttention(PipelineParams.model_construct(None, **sizes), self._levels, aligned)
+        return ShortAttention(dim, heads, dropout, self._levels, aligned)
 
     def forward(self, x: Tensor, tokens: Tokens) -> Tensor:  # type: ignore[override]
         """Run the block on both streams, [2M, S, C] with long rows first -> the same shape."""

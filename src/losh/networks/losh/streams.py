@@ -29,11 +29,10 @@ class TwoStreams(nn.Module):
         crossing = params.short_stream and params.cross_attention
         self.one_batch = crossing
         levels, aligned = params.cross_attention_levels, params.cross_attention_start == "aligned"
-        self.cross_blocks = nn.ModuleList(
-            CrossBlock(sizes, levels, aligned) for _ in range(params.blocks_inside)
-        )
+        options = sizes.d_model, sizes.num_heads, sizes.dropout, levels, aligned
+        self.cross_blocks = nn.ModuleList(CrossBlock(*options) for _ in range(params.blocks_inside))
         after = crossing and params.cross_attention_place == "after"
-        self.cross_after = ShortAttention(sizes, levels, aligned) if after else None
+        self.cross_after = ShortAttention(*options) if after else None
 
     def reads_short(self, rule: str) -> bool:
         """Whether the short text affects the masks under a rule of `evaluate.rule`."""
