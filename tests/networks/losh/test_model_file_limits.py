@@ -12,7 +12,7 @@ from safetensors.torch import load_file, save_file
 import losh
 from losh.core.dotted import with_values
 from losh.core.params.start import EMBEDDED_START
-from losh.networks.losh import fitting, header
+from losh.networks.losh import files, header
 from losh.networks.losh.checkpoint import load_model
 from losh.video_tool.chooser.files import load_chooser
 
@@ -84,7 +84,7 @@ def test_each_network_can_be_counted_without_memory(kind, edited, tmp_path, monk
     losh.save_network(network, file := tmp_path / "whole.safetensors")
     with one_line_error("m.safetensors", "holds only"):
         load_model(edited(GIANT, file))
-    monkeypatch.setattr(fitting, "_SPARE_WEIGHTS", 0)  # timm builds layers that it then drops
+    monkeypatch.setattr(files, "_SPARE_WEIGHTS", 0)  # timm builds layers that it then drops
     torch.testing.assert_close(load_model(file)[0].state_dict(), network.state_dict())
 
 

@@ -32,10 +32,10 @@ from losh.networks.losh.files import (
     not_ours,
     other_parameters,
     read_stored,
+    require_filled,
     sections_of,
     write_stored,
 )
-from losh.networks.losh.fitting import require_filled
 from losh.networks.losh.frozen_text import FrozenText
 from losh.networks.losh.header import (
     CHOOSES_FOR,

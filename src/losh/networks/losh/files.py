@@ -2,9 +2,11 @@
 
 import json
 from collections import Counter
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
+import torch
 from pydantic import ValidationError
 from safetensors import SafetensorError, safe_open
 from safetensors.torch import save_file
@@ -23,6 +25,8 @@ FORMAT = 10
 FROZEN = "frozen_encoders"
 _ALIASES = "aliases"
 """Each further name of a shared weight -> the name that it is stored under. Since format 10."""
+_SPARE_WEIGHTS = 50_000_000
+"""What a network may have beyond twice its file's. So small a misfit is built, and then named."""
 ADVICE = (
     "Restore it with `dvc checkout`, or make it with `dvc repro train` or `losh import-checkpoint`"
 )
@@ -88,6 +92,30 @@ def read_stored(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[
     except (SafetensorError, KeyError, AttributeError, TypeError, ValueError) as error:
         raise not_ours(path, error) from None
     return config, state
+
+
+def require_filled(path: Path, state: Mapping[str, Tensor], build: Callable[[], nn.Module]) -> None:
+    """Refuse a header that describes far more than the file's weights can fill.
+
+    The weights of `build()` are counted on the meta device, where they take no memory.
+
+    Raises:
+        UserError: they are far more than `state`, the weights of the file at `path`.
+    """
+    try:
+        with torch.device("meta"):
+            described = _size(build().state_dict(keep_vars=True))
+    except Exception:  # a library may need real tensors; the real build repeats any other error
+        return
+    if described > 2 * (held := _size(state)) + _SPARE_WEIGHTS:
+        raise UserError(
+            f"{path} describes a network of {described:,} weights, but holds only {held:,}",
+            "Its header is damaged or was edited: restore the file",
+        )
+
+
+def _size(state: Mapping[str, Tensor]) -> int:
+    return sum(x.numel() for x in set(state.values()))
 
 
 def sections_of(config: dict[str, Any]) -> tuple[ModelParams, PipelineParams]:

@@ -11,8 +11,7 @@ from pydantic import ValidationError
 from torch import Tensor
 
 from losh.errors import UserError, first_line
-from losh.networks.losh.files import FROZEN, read_stored, sections_of, write_stored
-from losh.networks.losh.fitting import require_filled
+from losh.networks.losh.files import FROZEN, read_stored, require_filled, sections_of, write_stored
 from losh.networks.losh.header import CHOOSES_FOR
 from losh.video_tool.chooser.inputs import VERSION
 from losh.video_tool.chooser.network import ChooserNetwork
