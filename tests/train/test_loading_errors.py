@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 from fixtures.small_models import save_untrained
-from fixtures.tiny_training import ROOT
+from fixtures.tiny_training import ROOT, tiny_params
 
 from losh.core.runtime.files import quoted
-from losh.train.inputs import load_train_samples, validation_videos
+from losh.train.inputs import load_train_samples, load_validation
 
 pytestmark = pytest.mark.integration
 
@@ -49,7 +49,9 @@ def test_an_error_while_workers_load_ends_the_process(what: str, tiny_data: Path
     changes = {"train__validation_fraction": 0.3 if what == "validation" else 0.0}
     changes |= {"evaluate__batch_size": 1, "evaluate__on_error": "stop"}
     samples, _ = load_train_samples(["tiny"], data)
-    held_out = validation_videos(samples, changes["train__validation_fraction"], 0)
+    held_out = {
+        (s.dataset, s.video) for s in load_validation(tiny_params(**changes), samples, data)
+    }
     if what == "evaluate":
         save_untrained(tmp_path / "m.safetensors")
         index = json.loads((data / "frames/tiny/index.json").read_text())["videos"]

@@ -11,12 +11,10 @@ from fixtures.drawn_clip import Clip, draw_clip
 from fixtures.tiny_training import prepare_dataset, tiny_params
 from safetensors.torch import load_file
 
-from losh.data.clips.samples import Sample
 from losh.data.train_data import describe_train_data
 from losh.networks.losh.checkpoint import build_model, load_model
 from losh.train.criterion import Criterion
 from losh.train.curves import draw_curves, write_curves
-from losh.train.inputs import validation_videos
 from losh.train.trainer import Trainer, make_optimizer, rate_factor, update_weights
 from losh.train.training import train
 
@@ -162,26 +160,6 @@ def test_the_rate_depends_on_step_and_epoch_alone():
     assert rate_factor(100, 1, 500, train_params) == 1.0
     assert rate_factor(100, 2, 500, train_params) == pytest.approx(0.1)
     assert rate_factor(100, 4, 500, train_params) == pytest.approx(0.01)
-
-
-def test_validation_is_split_by_video_and_adding_a_dataset_moves_no_video():
-    def samples(dataset: str, videos: int = 40, picture: bool = False) -> list[Sample]:
-        return [
-            Sample(f"{i}", dataset, f"v{i // 3}", "0", "", "0", "a", "a", (0,), (0,), picture)
-            for i in range(3 * videos)
-        ]
-
-    held_out = validation_videos(samples("a"), 0.25, seed=0)
-    assert 3 < len(held_out) < 20
-    both = validation_videos(samples("a") + samples("b"), 0.25, seed=0)
-    assert {video for video in both if video[0] == "a"} == held_out
-    assert validation_videos(samples("a"), 0.0, seed=0) == set()
-    single = [sample for i in range(30) for sample in samples(f"d{i}", 1)]
-    kept = validation_videos(samples("a") + single, 0.5, seed=0)
-    assert {dataset for dataset, _ in kept} == {"a"}, "a dataset of one video vanished"
-    pictures = samples("a", picture=True) + samples("b", picture=True)  # the same, as in RefCOCO
-    names = [{v for d, v in validation_videos(pictures, 0.25, 0) if d == name} for name in "ab"]
-    assert names[0] == names[1]
 
 
 def test_skipped_steps_are_counted_where_the_parameter_says_so(

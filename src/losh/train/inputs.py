@@ -17,7 +17,7 @@ from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.tensor_files import load_tensors
 from losh.data.clips.samples import Sample, build_samples, protocol_of, read_expressions
 from losh.data.train_data import TrainingPart
-from losh.data.validation import VALID, held_out_videos, share_of
+from losh.data.validation import VALID, held_out_videos
 from losh.errors import UserError
 from losh.inference.predictor import TextCache
 from losh.model_kinds import kind_of
@@ -91,18 +91,6 @@ def load_validation(params: Params, samples: list[Sample], root: Path) -> list[S
 
 def _no_subjects(root: Path, name: str) -> dict[str, str] | None:
     return None
-
-
-def validation_videos(samples: list[Sample], fraction: float, seed: int) -> set[tuple[str, str]]:
-    """Return `share_of` each dataset's videos, as (dataset, video)."""
-    datasets: dict[tuple[str, bool], dict[str, tuple[str, ...]]] = {}
-    for s in samples:
-        datasets.setdefault((s.dataset, s.picture), {})[s.video] = s.sources
-    return {
-        (name, video)
-        for (name, pictures), videos in datasets.items()
-        for video in share_of(videos, "" if pictures else name, fraction, seed)
-    }
 
 
 def without_held_out(samples: list[Sample], held_out: set[tuple[str, str]]) -> list[Sample]:

@@ -25,6 +25,7 @@ from losh.core.configuration import check_params, parse_yaml
 from losh.core.media.resizing import InputSize
 from losh.core.recipes import use_recipe
 from losh.data.train_data import describe_train_data
+from losh.data.validation import share_of
 from losh.evaluate.evaluation import evaluate
 from losh.inference.predictor import Predictor, TextCache
 from losh.networks.backbones.frozen import FrozenBackbone
@@ -34,7 +35,7 @@ from losh.networks.pretrained.frozen.weights import Weights
 from losh.train.features import compute
 from losh.train.features.check import check_features
 from losh.train.features.compute import compute_features
-from losh.train.inputs import load_train_samples, validation_videos, without_held_out
+from losh.train.inputs import load_train_samples, without_held_out
 from losh.train.training import train
 
 
@@ -289,7 +290,8 @@ def test_no_source_video_is_in_both_training_and_validation(tiny_data):
     one = load_train_samples(["tiny"], tiny_data)[0][0]
     clips = [replace(one, video=f"c{i}", sources=(str(i // 3),)) for i in range(60)]
     pairs = [replace(one, video=f"p{i}", sources=(str(i), str(i + 1))) for i in range(19)]
-    held_out = validation_videos(clips + pairs, 0.4, 0)
+    sources = {s.video: s.sources for s in clips + pairs}
+    held_out = {("tiny", video) for video in share_of(sources, "tiny", 0.4, 0)}
     held = {x for s in clips + pairs if (s.dataset, s.video) in held_out for x in s.sources}
     training = {x for s in without_held_out(clips + pairs, held_out) for x in s.sources}
     assert held and len(training) > 5 and held.isdisjoint(training)

@@ -17,7 +17,7 @@ from losh.inference.predictor import TextCache
 from losh.networks.losh.checkpoint import load_model
 from losh.networks.losh.losh import LoSh
 from losh.train.criterion import Criterion, learns_absence
-from losh.train.inputs import load_train_samples, validation_videos
+from losh.train.inputs import load_train_samples, load_validation
 from losh.train.short_texts import with_filter
 
 WEIGHTS = {"main": "transformer", "backbone": "backbone"}
@@ -43,7 +43,7 @@ def shares(
     samples, _ = load_train_samples(options.datasets, root)
     if options.losses.ambiguous_short == "skip":
         samples = with_filter(samples, root)
-    held_out = validation_videos(samples, options.validation_fraction, options.seed)
+    held_out = {(s.dataset, s.video) for s in load_validation(params, samples, root)}
     samples = [s for s in samples if (s.dataset, s.video) in held_out] or samples
     groups = group_samples(samples, options.expressions_per_window)
     if len(groups) < batches:
