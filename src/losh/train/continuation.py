@@ -76,7 +76,7 @@ def continue_earlier(run: Run, params: TrainParams, steps: int) -> None:
             )
         print(f"train: starts over, because {what}", flush=True)
     else:
-        note_start(run.folder, run.inputs)
+        note_start(run)
         if not own:
             _note_missing_checkpoint(run)
 

@@ -212,17 +212,11 @@ def refuse_unattended_start(run: Run) -> None:
     )
 
 
-def note_start(work: Path, inputs: dict[str, Any]) -> None:
-    """Record what a training is made of; if it starts over after a stop, say what differs.
+def note_start(run: Run) -> None:
+    """Say what differs, if a training starts over after a stop.
 
     Of the trainings that were stopped since the last one finished, the most alike is named.
-
-    Args:
-        work: the training's folder.
-        inputs: its `run_inputs`.
     """
-    write_json(work / INPUTS, inputs)
-    run = Run.read(work)
     if not run.saved and (stopped := recently_stopped(run.others())):
         other = min(stopped, key=lambda one: len(run.differences(one)))
         print(
