@@ -60,9 +60,6 @@ class LongShortAttention(nn.Module):
         self.long = self._make_layer(dim, heads, dropout, aligned=start == "aligned")
         self.short = self._make_layer(dim, heads, dropout, aligned=False)
 
-    def _make_layer(self, dim: int, heads: int, dropout: float, aligned: bool) -> ResidualAttention:
-        return ResidualAttention(_StartAttention(dim, heads, dropout), aligned)
-
     def reset_parameters(self) -> None:
         """Set all weights to the layer's `start`, also trained ones.
 
@@ -104,6 +101,9 @@ class LongShortAttention(nn.Module):
         for_long, for_short = _layouts or (for_long, for_short)
         crossed = self.long(long, short, for_long, for_short)
         return crossed, self.short(short, short, for_short, for_short)
+
+    def _make_layer(self, dim: int, heads: int, dropout: float, aligned: bool) -> ResidualAttention:
+        return ResidualAttention(_StartAttention(dim, heads, dropout), aligned)
 
 
 def intersection_loss(
