@@ -17,7 +17,7 @@ from losh.bases.light.parameters import Losses, Parameters
 from losh.bases.light.proposals import MASK_STRIDE, ContextBlock
 from losh.core.params import ModelParams
 from losh.networks.losh.contract import Objective, RVOSPipeline, StraightToOriginal
-from losh.networks.losh.layers import DecoderLayer, EncoderLayer, TextProjection, sine_position
+from losh.networks.losh.layers import DecoderLayer, EncoderLayer, TextProjection, cells_and_words
 from losh.networks.losh.losses import Loss, covered, resized
 from losh.networks.losh.structures import (
     Indices,
@@ -204,28 +204,12 @@ class DenseLight(RVOSPipeline):
             layers.append(pred.each(lambda y: y.unflatten(0, video.pad.shape[:2])))
         return layers
 
-    def referred_prob(self, pred: LayerPred) -> Tensor:
-        return pred.scores[..., 0].sigmoid()
-
     def objective(self) -> DenseObjective:
         return DenseObjective(self.params.losses, self.params.mask_stride)
 
     def mask_rule(self, protocol: str) -> StraightToOriginal:
         """See RVOSPipeline; one rule for all protocols."""
         return StraightToOriginal(self.params.mask_stride)
-
-
-def cells_and_words(cells: Tensor, pad: Tensor, text: TextFeats) -> Tokens:
-    """Follow each frame's cells [M, hw, D], whose padding is [M, h, w], by its clip's words."""
-    frames = len(cells) // len(text.words)
-    words, no_word = (x.repeat_interleave(frames, 0) for x in (text.words, text.pad))
-    position = sine_position(pad, cells.shape[2]).flatten(2).transpose(1, 2)
-    return Tokens(
-        x=torch.cat([cells, words.to(cells.dtype)], 1),
-        pos=F.pad(position, (0, 0, 0, words.shape[1])),
-        pad=torch.cat([pad.flatten(1), no_word], 1),
-        shapes=[size_of(pad.shape[1:])],
-    )
 
 
 def coordinates(pad: Tensor) -> Tensor:
@@ -250,13 +234,12 @@ class DenseObjective(Objective):
 
     def prepare_targets(self, targets: list[Targets], size: tuple[int, int]) -> list[Targets]:
         """See Objective: `masks` and `void` become shares of a cell. Padding is void."""
-        height, width = self.comparison_size(size)
+        grid = self.comparison_size(size)
         prepared = []
         for one in targets:
             mask = one.masks[one.referred] if one.referred >= 0 else one.masks.sum(0) < 0
             known = 1 - (torch.zeros_like(mask) if one.void is None else one.void).float()
-            both = covered(torch.stack([mask * known, known]), self.stride)
-            inside, share = F.pad(both, (0, width - both.shape[-1], 0, height - both.shape[-2]))
+            inside, share = covered(torch.stack([mask * known, known]), self.stride, grid)
             prepared.append(Targets(inside[None], 0, one.visible, void=1 - share))
         return prepared
 

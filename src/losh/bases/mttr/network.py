@@ -15,13 +15,13 @@ from torch import Tensor, nn
 
 from losh.bases.mttr.parameters import Losses, Parameters
 from losh.core.params import ModelParams
-from losh.networks.losh.contract import EnlargeAndCut, Objective, RVOSPipeline
+from losh.networks.losh.contract import Objective, RVOSPipeline
 from losh.networks.losh.layers import (
     DecoderLayer,
     EncoderLayer,
     TextProjection,
+    cells_and_words,
     group_norm,
-    sine_position,
     xavier_matrices,
 )
 from losh.networks.losh.losses import (
@@ -33,17 +33,8 @@ from losh.networks.losh.losses import (
     frame_chunks,
     matched_masks,
     resized,
-    target_masks,
 )
-from losh.networks.losh.structures import (
-    Indices,
-    LayerPred,
-    Targets,
-    TextFeats,
-    Tokens,
-    VideoFeats,
-    size_of,
-)
+from losh.networks.losh.structures import Indices, LayerPred, Targets, TextFeats, Tokens, VideoFeats
 from losh.networks.losh.text_encoder import TextEncoder
 
 GROUPS = 8  # of the spatial decoder's norms; released
@@ -90,18 +81,8 @@ class MTTR(RVOSPipeline):
 
         [B, K, D, h, w] and [B, S, D] -> M = B * K rows of h * w + S tokens.
         """
-        # [B, K, ...] -> [M, ...]
         level, pad = video.levels[-1].flatten(0, 1), video.pads[-1].flatten(0, 1)
-        frames = video.levels[-1].shape[1]
-        visual = level.flatten(2).transpose(1, 2)  # [M, D, h, w] -> [M, hw, D]
-        words = text.words.repeat_interleave(frames, 0)  # [B, S, D] -> [M, S, D]
-        position = sine_position(pad, self.d_model).flatten(2).transpose(1, 2)  # -> [M, hw, D]
-        return Tokens(
-            x=torch.cat([visual, words.to(visual.dtype)], 1),
-            pos=F.pad(position, (0, 0, 0, words.shape[1])),
-            pad=torch.cat([pad.flatten(1), text.pad.repeat_interleave(frames, 0)], 1),
-            shapes=[size_of(level.shape[-2:])],
-        )
+        return cells_and_words(level.flatten(2).transpose(1, 2), pad, text)
 
     @property
     def encoder_layers(self) -> nn.ModuleList:
@@ -153,10 +134,6 @@ class MTTR(RVOSPipeline):
 
     def objective(self) -> MTTRObjective:
         return MTTRObjective(self.params.losses)
-
-    def mask_rule(self, protocol: str) -> EnlargeAndCut:
-        """See RVOSPipeline; one rule for all protocols."""
-        return EnlargeAndCut()
 
 
 class SpatialDecoder(nn.Module):
@@ -230,8 +207,7 @@ class MTTRObjective(Objective):
         grid, shared = self.comparison_size(size), {}
         for target in targets:
             if id(target.masks) not in shared:
-                on_grid = replace(target, masks=covered(target.masks, self.params.mask_stride))
-                shared[id(target.masks)] = target_masks(on_grid, grid)
+                shared[id(target.masks)] = covered(target.masks, self.params.mask_stride, grid)
         return [replace(target, masks=shared[id(target.masks)]) for target in targets]
 
     def comparison_size(self, size: tuple[int, int]) -> tuple[int, int]:
