@@ -142,8 +142,8 @@ def check_parts() -> None:
 def check_examples() -> None:
     """Refuse, by a UserError, a default that misses an object of the demo or of examples/."""
     import losh
-    from losh.data.moving_shapes.language import Mix
     from losh.data.moving_shapes.render import render_clip
+    from losh.data.moving_shapes.scene import Mix
     from losh.video_tool.demo.page import EXAMPLE, SENTENCE
 
     truth = render_clip(900174, 24, 192, 256, Mix(colours=("red", "green", "blue")))  # that clip

@@ -5,8 +5,8 @@ from collections import Counter
 import pytest
 from data.moving_shapes.reading import looks_like, meant, read
 
-from losh.data.moving_shapes.language import Mix, describe_scene
-from losh.data.moving_shapes.scene import MOTIONS
+from losh.data.moving_shapes.language import describe_scene
+from losh.data.moving_shapes.scene import MOTIONS, Mix
 
 SCENES = 160
 

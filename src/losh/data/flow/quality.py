@@ -7,11 +7,11 @@ from typing import Any
 import cv2
 import numpy as np
 
-from losh.core.media.resizing import resize_frame, warp
+from losh.core.media.resizing import resize_flow, resize_frame, warp
 from losh.core.media.stores import FlowStore, FrameStore
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import DATA_METRICS
-from losh.data.flow.truth import TrueFlow, true_flow_of
+from losh.data.flow.truth import true_flow
 
 _MOST_PAIRS, _SIDE = 64, 240
 """The sample, and the largest short side in px at which it is measured, whatever the flow's."""
@@ -28,7 +28,7 @@ def write_flow_metrics(
         dataset: its entry of `datasets`. That of MovingShapes adds the end-point error.
     """
     frames, flows = FrameStore(root / "frames" / name), FlowStore(root / "flow" / name)
-    found = _measure_flow(frames, flows, true_flow_of(dataset, frames))
+    found = _measure_flow(frames, flows, dataset)
     write_json(out / name / "flow.json", {"flow": {name: found}})
     if warning := flow_warning(name, found):
         print(f"warning: {warning}")
@@ -45,14 +45,12 @@ def flow_warning(name: str, found: dict[str, Any]) -> str:
     )
 
 
-def _measure_flow(
-    frames: FrameStore, flows: FlowStore, truth: TrueFlow | None = None
-) -> dict[str, Any]:
+def _measure_flow(frames: FrameStore, flows: FlowStore, dataset: object = None) -> dict[str, Any]:
     """Return the mean of each measure over the sampled pairs that have it."""
     rows = []
     for pair in _sample(frames, flows):
         rows.append(_measure_pair(frames, flows, *pair))
-        if truth and (known := truth(*pair)):
+        if known := true_flow(dataset, frames, *pair):
             rows[-1] |= _endpoint_errors(flows.flow(*pair), *known)
     keys = {key for row in rows for key in row}
     found = {key: float(np.mean([row[key] for row in rows if key in row])) for key in keys}
@@ -81,8 +79,8 @@ def _measure_pair(
     here, there = (_grey(frames.frame(video, one)) for one in (t, neighbour))
     size = here.shape[::-1]
     there = cv2.resize(there, size)  # a video's frames may differ by a pixel
-    forward = _resized_flow(flows.flow(video, t, neighbour), size)
-    back = warp(_resized_flow(flows.flow(video, neighbour, t), size), forward)
+    forward = _resized_flow(flows.flow(video, t, neighbour), here)
+    back = warp(_resized_flow(flows.flow(video, neighbour, t), here), forward)
     # The test of Sundaram et al. (ECCV 2010), as in the consistency loss.
     gap, lengths = np.square(forward + back).sum(-1), (forward**2 + back**2).sum(-1)
     errors = {
@@ -102,7 +100,7 @@ def _measure_pair(
 
 def _endpoint_errors(stored: np.ndarray, true: np.ndarray, objects: np.ndarray) -> dict[str, float]:
     """Return mean distances from the true flow [H, W, 2] in its px, of `stored` and of no flow."""
-    flow = _resized_flow(stored, objects.shape[::-1])
+    flow = _resized_flow(stored, objects)
     row = {}
     for key, gap in {"endpoint_error": flow - true, "zero_flow_endpoint_error": true}.items():
         error = np.linalg.norm(gap, axis=-1)
@@ -118,8 +116,6 @@ def _grey(frame: np.ndarray) -> np.ndarray:
     return cv2.cvtColor(small, cv2.COLOR_RGB2GRAY).astype(np.float32)
 
 
-def _resized_flow(flow: np.ndarray, size: tuple[int, ...]) -> np.ndarray:
-    """[2, h, w] in px of its grid -> [H, W, 2] in px of `size`, which is (W, H)."""
-    return cv2.resize(flow.transpose(1, 2, 0), size) * np.float32(
-        np.divide(size, flow.shape[:0:-1])
-    )
+def _resized_flow(flow: np.ndarray, like: np.ndarray) -> np.ndarray:
+    """[2, h, w] in px of its grid -> [H, W, 2] in px of a picture [H, W]."""
+    return np.moveaxis(resize_flow(flow, like.shape), 0, -1)

@@ -15,9 +15,9 @@ from losh.core.params import MovingShapesParams
 from losh.core.runtime.files import atomic_write, write_csv, write_json
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
-from losh.data.moving_shapes.language import Described, Mix, describe_scene
+from losh.data.moving_shapes.language import Described, describe_scene
 from losh.data.moving_shapes.render import render_clip
-from losh.data.moving_shapes.scene import COLOURS, Scene
+from losh.data.moving_shapes.scene import COLOURS, Mix, Scene
 from losh.data.moving_shapes.truth import truth_as_json
 
 SPLITS = ("train", "test")  # in the order of A2D's subset numbers
@@ -58,7 +58,7 @@ def mix_of(params: MovingShapesParams, split: str, index: int) -> Mix:
     return replace(mix, distinct_motions=bool(draw < params.training_actions))
 
 
-def frame_embedding(params: MovingShapesParams, video: str) -> Scene:
+def scene_of(params: MovingShapesParams, video: str) -> Scene:
     """Return the scene that a clip shows, by the clip's name, such as ms_train_0007."""
     _, split, number = video.split("_")
     seed, mix = clip_seed(params.seed, split, int(number)), mix_of(params, split, int(number))
@@ -83,18 +83,16 @@ def generate(params: MovingShapesParams, out: Path) -> None:
             if scene:
                 scenes[video] = scene
             videos.append(row)
-            texts += [
-                (video, d.instance, d.text, " ".join(d.alike), " ".join(d.alike_subject))
-                for d in described
-            ]
-            shorts += [(d.short_text, d.short_text_with_position, d.kind) for d in described]
+            for d in described:
+                query = video, d.instance, d.text
+                texts.append((*query, " ".join(d.alike), " ".join(d.alike_subject)))
+                shorts.append((*query, d.short_text, d.short_text_with_position, d.kind))
     folder = out / "text_annotations"
     write_json(folder / "objects.json", objects)
     write_json(folder / "scenes.json", scenes)
     columns = ("video_id", "instance_id", "query")
-    rows = (text[:3] + short for text, short in zip(texts, shorts, strict=True))
     short_columns = (*columns, "short_query", "short_query_with_position", "kind")
-    write_csv(folder / "short_texts.csv", rows, short_columns)
+    write_csv(folder / "short_texts.csv", shorts, short_columns)
     write_csv(folder / "a2d_missed_videos.txt", [])
     write_csv(out / "Release" / "videoset.csv", videos)
     write_csv(folder / "a2d_annotation.txt", texts, (*columns, "alike", "alike_subject"))

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from losh.data.moving_shapes.scene import COLOURS, DIRECTIONS, Scene, Shape, sample_scene
+from losh.data.moving_shapes.scene import DIRECTIONS, USUAL, Mix, Scene, Shape, sample_scene
 from losh.data.moving_shapes.truth import (
     PLACES,
     RELATIONS,
@@ -25,30 +25,6 @@ TRIES = 24  # meanings drawn for an object and a kind before giving up
 CHANCES = {"ambiguous": (0.65, 0.2, 0.45), "misleading": (0.9, 0.1, 0.2), "plain": (0.55, 0.2, 0.0)}
 """Kind -> how often an expression states a motion, a position and a relation."""
 AXES = {"left": 0, "right": 0, "up": 1, "down": 1, "above": 1, "below": 1}
-
-
-@dataclass(frozen=True)
-class Mix:
-    """What the expressions of a clip are like."""
-
-    ambiguous: float = 0.33
-    """Probability that an expression is `ambiguous`, see `Described.kind`."""
-    misleading: float = 0.33
-    """Probability that it is `misleading`; otherwise it is `plain`."""
-    distinct_motions: bool = False
-    """Whether no two objects move alike, and every expression names its object's motion: a
-    shortcut, since the motion alone then finds the object."""
-    colours: tuple[str, ...] = tuple(COLOURS)
-    """Colours that objects may have."""
-    unnamed_colours: tuple[str, ...] = ()
-    """Colours that no expression names."""
-    recoloured: float = 0.0
-    """Probability that an object looks like an earlier one but for its colour."""
-    motion_words: bool = True
-    """Whether expressions name motions."""
-
-
-USUAL = Mix()
 
 
 @dataclass(frozen=True)
@@ -92,18 +68,7 @@ def describe_scene(
     kinds = ["misleading" if rng.random() < misleading else "plain" for _ in range(count)]
     kinds[: 2 * twins] = ["ambiguous"] * 2 * twins
     while True:
-        scene = sample_scene(
-            rng,
-            seed,
-            num_frames,
-            height,
-            width,
-            twins,
-            mix.distinct_motions,
-            count,
-            mix.recoloured,
-            mix.colours,
-        )
+        scene = sample_scene(rng, seed, num_frames, height, width, twins, count, mix)
         described = _describe(rng, scene, kinds, mix)
         # A scene whose twins nothing distinguishes is drawn again.
         distinct = sum(d.kind == "ambiguous" for d in described) == 2 * twins

@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 import cv2
 import numpy as np
 
-from losh.data.moving_shapes.language import USUAL, Described, Mix, describe_scene
-from losh.data.moving_shapes.scene import COLOURS, REACH, Scene, Shape
+from losh.data.moving_shapes.language import Described, describe_scene
+from losh.data.moving_shapes.scene import COLOURS, REACH, USUAL, Mix, Scene, Shape
 
 OVERSAMPLING = 2  # texture pixels per clip pixel, along each axis
 DRAWN = 4  # the same of outlines, before they are reduced to OVERSAMPLING

@@ -25,6 +25,30 @@ REACH = 1.45  # the farthest point of any shape from its centre, in radii
 
 
 @dataclass(frozen=True)
+class Mix:
+    """What the objects and expressions of a clip are like."""
+
+    ambiguous: float = 0.33
+    """Probability that an expression is `ambiguous`, see `language.Described.kind`."""
+    misleading: float = 0.33
+    """Probability that it is `misleading`; otherwise it is `plain`."""
+    distinct_motions: bool = False
+    """Whether no two objects move alike, and every expression names its object's motion: a
+    shortcut, since the motion alone then finds the object."""
+    colours: tuple[str, ...] = tuple(COLOURS)
+    """Colours that objects may have; at least two."""
+    unnamed_colours: tuple[str, ...] = ()
+    """Colours that no expression names."""
+    recoloured: float = 0.0
+    """Probability that an object looks like an earlier one but for its colour."""
+    motion_words: bool = True
+    """Whether expressions name motions."""
+
+
+USUAL = Mix()
+
+
+@dataclass(frozen=True)
 class Appearance:
     """The words that describe how an object looks."""
 
@@ -103,11 +127,7 @@ class Scene:
     @property
     def scale(self) -> float:
         """Lengths relative to a frame of 96 x 128."""
-        return _scale(self.height, self.width)
-
-
-def _scale(height: int, width: int) -> float:
-    return min(height / REFERENCE[0], width / REFERENCE[1])
+        return min(self.height / REFERENCE[0], self.width / REFERENCE[1])
 
 
 def sample_scene(
@@ -117,33 +137,28 @@ def sample_scene(
     height: int,
     width: int,
     twins: bool = False,
-    distinct_motions: bool = False,
     least: int = 3,
-    recoloured: float = 0.0,
-    colours: tuple[str, ...] = tuple(COLOURS),
+    mix: Mix = USUAL,
 ) -> Scene:
     """Draw a scene; `seed` is kept for its textures.
 
     Args:
         twins: two objects look exactly alike.
-        distinct_motions: no two objects have the same kind of motion.
         least: how many objects the scene has at least, unless it becomes too crowded.
-        recoloured: probability that an object looks like an earlier one but for its colour.
-        colours: those that objects may have; at least two.
     """
     annotated = _sample_annotated(rng, num_frames)
+    empty = Scene(seed, height, width, (), annotated, np.zeros((num_frames, 2)))
     attempts = 0
     shapes = None
     while shapes is None:
         # A scene that is too crowded is drawn again, after some attempts with fewer objects.
         count = max(least, int(rng.choice((3, 4, 5), p=(0.35, 0.45, 0.2))))
         count = max(2, count - attempts // 20)
-        looks = _sample_looks(rng, count, twins, recoloured, colours)
-        kinds = _sample_kinds(rng, count, twins, distinct_motions)
-        shapes = _sample_shapes(rng, looks, kinds, twins, annotated, num_frames, height, width)
+        looks = _sample_looks(rng, count, twins, mix)
+        kinds = _sample_kinds(rng, count, twins, mix.distinct_motions)
+        shapes = _sample_shapes(rng, empty, looks, kinds, twins)
         attempts += 1
-    sway = _sample_sway(rng, num_frames, _scale(height, width))
-    return Scene(seed, height, width, tuple(shapes), annotated, sway)
+    return replace(empty, shapes=tuple(shapes), sway=_sample_sway(rng, num_frames, empty.scale))
 
 
 def _sample_annotated(rng: np.random.Generator, num_frames: int) -> tuple[int, ...]:
@@ -166,24 +181,17 @@ def _sample_sway(rng: np.random.Generator, num_frames: int, scale: float) -> np.
 
 
 def _sample_shapes(
-    rng: np.random.Generator,
-    looks: list[Appearance],
-    kinds: list[str],
-    twins: bool,
-    annotated: tuple[int, ...],
-    num_frames: int,
-    height: int,
-    width: int,
+    rng: np.random.Generator, scene: Scene, looks: list[Appearance], kinds: list[str], twins: bool
 ) -> list[Shape] | None:
-    """Draw and place the objects; None if one of them does not fit."""
-    scale = _scale(height, width)
+    """Draw and place the objects of an empty scene; None if one of them does not fit."""
+    scale, annotated = scene.scale, scene.annotated
     placed: list[Shape] = []
     for look, kind in zip(looks, kinds, strict=True):
         # Twins have the same size and tilt: only motion and position distinguish them.
         first = placed[0] if twins and len(placed) == 1 else None
         radius = first.radius if first else scale * rng.uniform(*RADII[look.size])
         motion = _sample_motion(rng, kind, scale)
-        centres = _place(rng, motion, radius, placed, annotated, num_frames, height, width)
+        centres = _place(rng, scene, motion, radius, placed)
         if centres is None:
             return None
         tilt = first.tilt if first else rng.uniform(-0.2, 0.2)
@@ -195,9 +203,7 @@ def _sample_shapes(
     return shapes if all(part > 0.5 for part in visible) else None
 
 
-def _sample_looks(
-    rng: np.random.Generator, count: int, twins: bool, recoloured: float, colours: tuple[str, ...]
-) -> list[Appearance]:
+def _sample_looks(rng: np.random.Generator, count: int, twins: bool, mix: Mix) -> list[Appearance]:
     """Draw the looks of a clip's objects.
 
     All but the `recoloured` share two colours, so that colour alone seldom decides. Objects of one
@@ -213,14 +219,14 @@ def _sample_looks(
     def differences(a: Appearance, b: Appearance) -> int:
         return sum(x != y for x, y in zip(astuple(a), astuple(b), strict=True))
 
-    main, other = (str(c) for c in rng.choice(colours, size=2, replace=False))
+    main, other = (str(c) for c in rng.choice(mix.colours, size=2, replace=False))
     looks = [sample(main)]
     if twins:
         looks.append(looks[0])
     while len(looks) < count:
-        if recoloured and rng.random() < recoloured:  # at 0, no draw: earlier clips stay the same
+        if mix.recoloured and rng.random() < mix.recoloured:  # no draw at 0: clips stay the same
             model = looks[int(rng.integers(len(looks)))]
-            drawn = replace(model, colour=str(rng.choice(colours)))
+            drawn = replace(model, colour=str(rng.choice(mix.colours)))
         else:
             drawn = sample(main if rng.random() < 0.8 else other)
         if all(drawn.colour != look.colour or differences(drawn, look) >= 2 for look in looks):
@@ -262,26 +268,19 @@ def _sample_motion(rng: np.random.Generator, kind: str, scale: float) -> Motion:
 
 
 def _place(
-    rng: np.random.Generator,
-    motion: Motion,
-    radius: float,
-    placed: list[Shape],
-    annotated: tuple[int, ...],
-    num_frames: int,
-    height: int,
-    width: int,
+    rng: np.random.Generator, scene: Scene, motion: Motion, radius: float, placed: list[Shape]
 ) -> np.ndarray | None:
     """Draw the centres [T, 2] of an object that hides no other and is not hidden.
 
     In all annotated frames it lies inside the frame. None if no drawn home allows that. An object
     that leaves the frame enters again at the opposite side, so that long clips keep their motion.
     """
-    homes = rng.uniform((radius, radius), (width - radius, height - radius), size=(40, 2))
+    size = np.array([scene.width, scene.height])
+    homes = rng.uniform(radius, size - radius, size=(40, 2))
     crowd = rng.random() < 0.5
-    frames = list(annotated)
-    offsets = motion.offsets(np.arange(num_frames) - (num_frames - 1) / 2)
+    frames = list(scene.annotated)
+    offsets = motion.offsets(np.arange(scene.num_frames) - (scene.num_frames - 1) / 2)
     spots = homes[:, None] + offsets[frames]  # [homes, K, 2]
-    size = np.array([width, height])
     edge = 1.08 * radius
     inside = ((spots > edge - 0.5) & (spots < size - edge - 0.5)).all(axis=(1, 2))
     nearest = np.full(len(homes), np.inf)
