@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import difflib
 import importlib.metadata
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -16,7 +18,6 @@ from losh.errors import UserError, first_line, is_out_of_memory
 
 if TYPE_CHECKING:
     import torch  # functions import it: see raft.py
-    from ptlflow.models.base_model.base_model import BaseModel
 
 _TRIED_SIDES = (128, 192, 256)
 """Short sides in px. Networks with a pyramid fail below one of them."""
@@ -41,7 +42,9 @@ class PtlflowNetwork(FlowMethod):
     ) -> None:
         super().__init__(params, device)
         require_names(params)
-        network = _new_network(params.model)
+        # Seeded, so that `check` always tries the same network.
+        with _seeded_run(f"ptlflow cannot build {params.model} here"):
+            network = import_ptlflow().get_model(params.model)
         if trained:
             load_weights(network, params.model, params.checkpoint)
         self.network = network.to(device).eval()
@@ -101,24 +104,14 @@ class PtlflowNetwork(FlowMethod):
             # Tiles have the size of the training, and ptlflow fails if one is wider than the frame.
             rows, columns = network.train_size
             network.use_tile_input = columns <= width and rows <= max(height, network.tile_height)
-        try:
-            # Every pair starts anew: DIP draws random numbers, and MemFlow has a memory.
-            gpus = [device] if device.type == "cuda" else []
-            with torch.no_grad(), quietly(), torch.random.fork_rng(gpus):
-                torch.default_generator.manual_seed(0)  # torch.manual_seed would reset every GPU
-                if gpus:
-                    with torch.cuda.device(device):
-                        torch.cuda.manual_seed(0)
-                flows = network({"images": images[None], "meta": {"is_seq_start": True}})["flows"]
+        failure = (
+            f"{self.params.model} fails on two frames of {width} x {height} px on the device "
+            f"{device.type}"
+        )
+        # Every pair starts anew: DIP draws random numbers, and MemFlow has a memory.
+        with _seeded_run(failure, device), torch.no_grad():
+            flows = network({"images": images[None], "meta": {"is_seq_start": True}})["flows"]
             return flows.reshape(2, height, width).float().cpu().numpy()
-        except Exception as error:
-            if is_out_of_memory(error):
-                raise
-            raise UserError(
-                f"flow.model: {self.params.model} fails on two frames of {width} x {height} px on "
-                f"the device {device.type} ({_cause(error)})",
-                "Take another flow.model; docs/reference/weights.md says what each one needs",
-            ) from None
 
 
 def require_names(params: FlowParams) -> None:
@@ -153,18 +146,24 @@ def require_names(params: FlowParams) -> None:
         )
 
 
-def _new_network(model: str) -> BaseModel:
+@contextmanager
+def _seeded_run(failure: str, device: torch.device | None = None) -> Iterator[None]:
+    """Run ptlflow quietly from the seed 0; its errors become a UserError that says `failure`."""
     import torch
 
+    gpus = [device] if device and device.type == "cuda" else []
     try:
-        with quietly(), torch.random.fork_rng([]):
-            torch.default_generator.manual_seed(0)  # so that `check` always tries the same network
-            return import_ptlflow().get_model(model)
+        with quietly(), torch.random.fork_rng(gpus):
+            torch.default_generator.manual_seed(0)  # torch.manual_seed would reset every GPU
+            if gpus:
+                with torch.cuda.device(device):
+                    torch.cuda.manual_seed(0)
+            yield
     except Exception as error:
         if is_out_of_memory(error):
             raise
         raise UserError(
-            f"flow.model: ptlflow cannot build {model} here ({_cause(error)})",
+            f"flow.model: {failure} ({_cause(error)})",
             "Take another flow.model; docs/reference/weights.md says what each one needs",
         ) from None
 

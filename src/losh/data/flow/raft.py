@@ -55,15 +55,6 @@ def _resolved(model: str, checkpoint: str) -> str:
     return str(EMBEDDED[model]) if checkpoint == "embedded" and model in EMBEDDED else checkpoint
 
 
-def weights_digest(model: str, checkpoint: str) -> str:
-    """Return what identifies the weights: a file's SHA-256, or their name in ptlflow.
-
-    Raises:
-        UserError: a path without a file.
-    """
-    return checkpoint_digest(_resolved(model, checkpoint))
-
-
 def pad_images(images: Tensor) -> tuple[Tensor, tuple[int, int, int, int]]:
     """Repeat the border until both sides are multiples of 8 and at least 128 pixels.
 
@@ -135,7 +126,7 @@ class FlowEstimator(FlowMethod):
     def identity(params: FlowParams) -> dict[str, Any]:
         return {
             "iterations": params.iterations,
-            "weights": weights_digest(params.model, params.checkpoint),
+            "weights": checkpoint_digest(_resolved(params.model, params.checkpoint)),
             "ptlflow": importlib.metadata.version("ptlflow"),
         }
 
@@ -175,9 +166,12 @@ class FlowEstimator(FlowMethod):
 
     def _encode(self, frame: np.ndarray) -> _Encoded:
         """Encode a uint8 [H, W, 3] frame. The last one is kept: the next batch begins with it."""
+        import torch
+
         if self._last is None or not np.array_equal(frame, self._last[0]):
+            pixels = torch.from_numpy(np.ascontiguousarray(frame[None])).to(self.device)
             # Channels-last rounds differently, and the iterations amplify that at occlusions.
-            image = 2 * pad_images(self._tensor(frame[None]))[0].contiguous() - 1
+            image = 2 * pad_images(pixels.permute(0, 3, 1, 2).float() / 255)[0].contiguous() - 1
             self._last = frame.copy(), _Encoded(self.network.fnet(image), self.network.cnet(image))
         return self._last[1]
 
@@ -202,10 +196,3 @@ class FlowEstimator(FlowMethod):
         if weights is None:  # RAFT-small interpolates
             return upflow8(flow)
         return network.upsample_flow(flow, weights)
-
-    def _tensor(self, frames: np.ndarray) -> Tensor:
-        """uint8 [B, H, W, 3] -> float [B, 3, H, W] in 0 to 1, on the device."""
-        import torch
-
-        images = torch.from_numpy(np.ascontiguousarray(frames)).to(self.device)
-        return images.permute(0, 3, 1, 2).float() / 255
