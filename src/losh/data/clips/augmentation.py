@@ -89,37 +89,33 @@ class AugmentedClips(ClipDataset):
         for index, group in enumerate(groups):
             self._of_dataset.setdefault(group[0].dataset, []).append(index)
 
-    def __getitem__(self, request: ClipRequest | int) -> LoadedClip | UserError:
-        """Return a clip augmented by the request's seed, or the error if it cannot be read.
+    def _clip(self, request: ClipRequest | int) -> LoadedClip:
+        """Load a clip augmented by the request's seed.
 
         If none of its objects is visible, another clip of the dataset replaces it (published).
         """
         if not isinstance(request, ClipRequest):
-            return super().__getitem__(request)
+            return super()._clip(request)
         clip = self._augmented(request)
-        if isinstance(clip, UserError) or not self.params.short_text:
+        if not self.params.short_text:
             return clip
         # Last, since a flip changes the words, and a second clip what a short text fits.
-        draws = np.random.default_rng((*request.seed, RandomStream.SHORT_TEXT)).random(
-            len(clip.long)
-        )
+        rng = np.random.default_rng((*request.seed, RandomStream.SHORT_TEXT))
+        draws = rng.random(len(clip.long))
         for expression in np.flatnonzero(draws < self.params.short_text).tolist():
             clip = _with_short_text(clip, expression, self._ambiguous_short)
         return clip
 
-    def _augmented(self, request: ClipRequest) -> LoadedClip | UserError:
+    def _augmented(self, request: ClipRequest) -> LoadedClip:
         """Draw the frames of a request, with the sentences that describe them."""
         index, rng = request.index, np.random.default_rng(request.seed)
         others = self._of_dataset[self.groups[index][0].dataset]
-        try:
-            for _ in range(ATTEMPTS):
-                clip = self._draw(self.groups[index], rng, request.seed)
-                if clip is not None:
-                    return clip
-                index = int(rng.choice(others))
-        except UserError as error:
-            return error
-        return UserError(
+        for _ in range(ATTEMPTS):
+            clip = self._draw(self.groups[index], rng, request.seed)
+            if clip is not None:
+                return clip
+            index = int(rng.choice(others))
+        raise UserError(
             f"none of {ATTEMPTS} clips of {self.groups[index][0].dataset} shows its object",
             "Lower train.augmentation.crop.probability, or set its `keeps` to whole",
         )
@@ -259,13 +255,9 @@ def box_of(instances: set[str], targets: list[dict[str, np.ndarray]]) -> Box | N
     masks = [mask for target in targets for name, mask in target.items() if name in instances]
     if not np.any(masks):
         return None
-    union = np.any(masks, axis=0)
-    rows, columns = (np.flatnonzero(union.any(axis)) for axis in (1, 0))
-    height, width = union.shape
-    return (rows[0] / height, (rows[-1] + 1) / height), (
-        columns[0] / width,
-        (columns[-1] + 1) / width,
-    )
+    left, top, width, height = cv2.boundingRect(np.any(masks, axis=0).view(np.uint8))
+    rows, columns = masks[0].shape
+    return (top / rows, (top + height) / rows), (left / columns, (left + width) / columns)
 
 
 def sparse_window(

@@ -83,18 +83,22 @@ class ClipDataset(Dataset):
         return len(self.groups)
 
     def __getitem__(self, request: ClipRequest | int) -> LoadedClip | UserError:
-        """Return a clip without augmentation, or the error that it cannot be read.
+        """Return a clip, or the error that it cannot be read.
 
         The error is returned: raised in a loader's worker it would become a traceback.
         """
-        group = self.groups[request.index if isinstance(request, ClipRequest) else request]
         try:
-            frames, targets = self._read_window(group[0])
-            size = self._usual_size(frames[0]).size_of(*frames[0].shape[:2])
-            transform = Transform(size, resize_filter=self.input_size.resize_filter)
-            clip = self._load(group, frames, targets, transform)
+            return self._clip(request)
         except UserError as error:
             return error
+
+    def _clip(self, request: ClipRequest | int) -> LoadedClip:
+        """Load a clip without augmentation."""
+        group = self.groups[request.index if isinstance(request, ClipRequest) else request]
+        frames, targets = self._read_window(group[0])
+        size = self._usual_size(frames[0]).size_of(*frames[0].shape[:2])
+        transform = Transform(size, resize_filter=self.input_size.resize_filter)
+        clip = self._load(group, frames, targets, transform)
         assert clip is not None
         return clip
 

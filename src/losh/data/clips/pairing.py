@@ -42,7 +42,6 @@ OPPOSITES = (
 )
 """Nobody is called by a word of both sides. A boy may be called a man, and a baby a girl."""
 PEOPLE = _words("man boy guy woman girl lady baby toddler kid child person player goalkeeper")
-COLOURS = BASIC_COLOURS
 TOPS = _words("shirt tshirt top jersey jacket suit dress vest sweater coat clothes")
 OTHER_CLOTHES = _words("shorts pants skirt hat cap helmet hair")
 FILLERS = _words("a an the is are in on to of at by with and from into his her something doing")
@@ -74,9 +73,9 @@ class Clip:
         for word in re.findall("[a-z]+", self.text.lower().partition(" in ")[2]):
             if word in OTHER_CLOTHES:
                 return frozenset()
-            if not _words(word) <= COLOURS | {"a", "the", "and", "dark", "light"}:
+            if not _words(word) <= BASIC_COLOURS | {"a", "the", "and", "dark", "light"}:
                 break
-            found |= _words(word) & COLOURS
+            found |= _words(word) & BASIC_COLOURS
         return frozenset(found)
 
     @cached_property
@@ -87,7 +86,7 @@ class Clip:
     @cached_property
     def doing(self) -> frozenset[str]:
         """Stems of the words that are not about appearance."""
-        rest = _words(self.text) - PEOPLE - COLOURS - TOPS - OTHER_CLOTHES - FILLERS
+        rest = _words(self.text) - PEOPLE - BASIC_COLOURS - TOPS - OTHER_CLOTHES - FILLERS
         return frozenset(word[:STEM] for word in rest)
 
 

@@ -16,7 +16,6 @@ from losh.data.clips.augmentation import AugmentedClips, RandomStream
 from losh.data.clips.dataset import FLOW_STRIDE, ClipRequest, LoadedClip
 from losh.data.clips.pairing import OTHER, SAME, Clip, action_of, kind_of, look_different, source_of
 from losh.data.clips.samples import Sample
-from losh.errors import UserError
 from losh.networks.pretrained.frozen.recipe import ALIGNED_STRIDE, STRIDE
 
 _KEPT = 0.95
@@ -31,11 +30,9 @@ class PairedClips(AugmentedClips):
     Each of the two is augmented by itself. A clip without a fitting partner stays alone.
     """
 
-    def _augmented(self, request: ClipRequest) -> LoadedClip | UserError:
-        """Return the clip or the pair that the request's seed draws, or the error of reading it."""
+    def _augmented(self, request: ClipRequest) -> LoadedClip:
+        """Return the clip or the pair that the request's seed draws."""
         first = super()._augmented(request)
-        if isinstance(first, UserError):
-            return first
         rng = np.random.default_rng((*request.seed, RandomStream.PAIRING))
         if rng.random() >= self.params.pairs.probability:
             return first
@@ -43,8 +40,6 @@ class PairedClips(AugmentedClips):
         if index is None:
             return first
         second = super()._augmented(ClipRequest(index, (*request.seed, RandomStream.PARTNER)))
-        if isinstance(second, UserError):
-            return second
         # A crop that misses its object is replaced by another clip, which may not fit.
         if second.samples[0].video != self.groups[index][0].video:
             return first

@@ -1,5 +1,6 @@
 """The transform from stored frames to the network's input, for frames, masks, boxes and flow."""
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 import cv2
@@ -21,10 +22,6 @@ class Crop:
     left: int
     height: int
     width: int
-
-    def of(self, image: np.ndarray) -> np.ndarray:
-        """Cut the part out of [H, W, ...]."""
-        return image[self.top : self.top + self.height, self.left : self.left + self.width]
 
 
 @dataclass(frozen=True)
@@ -49,20 +46,13 @@ class Transform:
         if self.mirrored and self.mirrors_first:
             return self._of_mirrored().frame(self._mirror(frame), position)
         frame = self._recolour(frame, position, "before_resizing")
-        if self.crop is not None:
-            frame = self.crop.of(resize_frame(frame, self.crop.before, self.resize_filter))
-            frame = np.ascontiguousarray(frame)
-        frame = self._mirror(resize_frame(frame, self.size, self.resize_filter))
-        return self._recolour(frame, position, "after_resizing")
+        return self._recolour(self._resized(frame, resize_frame), position, "after_resizing")
 
     def mask(self, mask: np.ndarray) -> np.ndarray:
         """Transform bool [H, W]."""
         if self.mirrored and self.mirrors_first:
             return self._of_mirrored().mask(self._mirror(mask))
-        if self.crop is not None:
-            mask = self.crop.of(resize_mask(mask, self.crop.before, self.resize_filter))
-            mask = np.ascontiguousarray(mask)
-        return self._mirror(resize_mask(mask, self.size, self.resize_filter))
+        return self._resized(mask, resize_mask)
 
     def box(self, mask: np.ndarray | None) -> np.ndarray:
         """Transform the box of a stored mask, bool [H, W], as ReferFormer and SgMg do.
@@ -113,6 +103,13 @@ class Transform:
         flow[0] *= width / crop.width / per_x / stride * (-1 if self.mirrored else 1)
         flow[1] *= height / crop.height / per_y / stride
         return flow
+
+    def _resized(self, image: np.ndarray, resize: Callable[..., np.ndarray]) -> np.ndarray:
+        """Crop, resize and mirror [H, W, ...]."""
+        if crop := self.crop:
+            image = resize(image, crop.before, self.resize_filter)[crop.top :, crop.left :]
+            image = np.ascontiguousarray(image[: crop.height, : crop.width])
+        return self._mirror(resize(image, self.size, self.resize_filter))
 
     def _of_mirrored(self) -> "Transform":
         """Return what is left to do to a frame that is mirrored already."""
