@@ -14,6 +14,7 @@ def held_out(splits, kind="folder", fraction=0.25, name="tiny", index=None):
     datasets = {"tiny": {"kind": kind}, "other": {"kind": kind}}
     params = check_params(tiny_raw(datasets, train__validation_fraction=fraction))
     table = pd.DataFrame(splits.items(), columns=["video", "split"])
+    index = index or {"protocol": "a2d", "videos": {video: {} for video in splits}}
     return held_out_videos(name, table, params, index)
 
 

@@ -59,10 +59,8 @@ class TrainingPart:
 
     def digests(self) -> dict[str, str]:
         """Digest it by artefact. An index has the digests of the files that it names."""
-        found, folders = (
-            self.clip_digests(),
-            {kind: self.root / kind / self.name for kind in INDEXED},
-        )
+        found = self.clip_digests()
+        folders = {kind: self.root / kind / self.name for kind in INDEXED}
         if (folders["features"] / "index.json").exists():
             found["features"] = fingerprint(self._features(folders["features"]))
         if (untrained := folders["candidates"] / "untrained.json").exists():

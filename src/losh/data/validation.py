@@ -20,7 +20,7 @@ def held_out_videos(
     name: str,
     expressions: pd.DataFrame,
     params: Params,
-    index: Mapping[str, Any] | None = None,
+    index: Mapping[str, Any],
     subjects: Mapping[str, str] | None = None,
 ) -> set[str]:
     """Return the videos of a dataset on which training validates.
@@ -33,24 +33,22 @@ def held_out_videos(
         name: of the dataset.
         expressions: its table, with the columns `video` and `split`.
         index: of its stored frames. It tells which videos were skipped, and which were cut from one
-            recording, as JHMDB's are; other datasets give the same videos without it.
+            recording, as JHMDB's are.
         subjects: sentence -> its subject. Each subject then keeps a video to train on.
     """
     options = params.train
     if options.validation_fraction == 0 or name not in options.datasets:
         return set()
-    stored = index["videos"] if index else {}
-    if index:
-        expressions = expressions[expressions["video"].isin(stored)]
+    stored = index["videos"]
+    expressions = expressions[expressions["video"].isin(stored)]
     if valid := valid_videos(name, expressions, params):
         return valid
-    videos = expressions["video"][expressions["split"] == "train"]
+    training = expressions[expressions["split"] == "train"]
     if subjects:
-        training = expressions[expressions["split"] == "train"]
-        shown = training["text"].map(subjects).groupby(videos).agg(set).to_dict()
+        shown = training["text"].map(subjects).groupby(training["video"]).agg(set).to_dict()
         return _dispensable(shown, name, params)
-    sources = {video: stored.get(video, {}).get("sources", ()) for video in videos}
-    pictures = (index["protocol"] if index else params.datasets[name].kind).startswith("refcoco")
+    sources = {video: stored[video].get("sources", ()) for video in training["video"]}
+    pictures = index["protocol"] == "refcoco"
     return share_of(sources, "" if pictures else name, options.validation_fraction, options.seed)
 
 

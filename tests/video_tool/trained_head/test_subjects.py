@@ -33,10 +33,11 @@ def test_the_only_clip_of_a_subject_is_never_held_out(tmp_path):
     table = pd.DataFrame(rows, columns=["video", "text"]).assign(split="train")
     params = my_videos(tmp_path, train__validation_fraction=0.5)
     subjects = {text: subject_name(text) for text in table["text"]}
+    index = {"videos": {video: {} for video in table["video"]}}
     for seed in range(6):
         seeded = params.model_copy(update={"train": params.train.model_copy(update={"seed": seed})})
-        assert held_out_videos(NAME, table, seeded, None, subjects) == {"b"}
-    assert held_out_videos(NAME, table[table["video"] != "b"], params, None, subjects) == set()
+        assert held_out_videos(NAME, table, seeded, index, subjects) == {"b"}
+    assert held_out_videos(NAME, table[table["video"] != "b"], params, index, subjects) == set()
 
 
 @pytest.mark.parametrize("items", [4, 1000])
