@@ -55,7 +55,7 @@ def setup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Setup:
         monkeypatch.setenv("LOSH_D", str(root))
         own = kind == "folder"
         given = FolderParams(kind=kind) if own else PublishedParams(kind=kind, source=str(root))
-        download("d", given, tmp_path / "raw", tmp_path / "none")
+        download("d", given, tmp_path / "raw")
         extract_frames(tmp_path / "raw", tmp_path / "frames", TINY_FRAMES, tmp_path / "scratch")
 
         params = tiny_params().evaluate.model_copy(update={"on_error": on_error})

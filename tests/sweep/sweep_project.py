@@ -82,7 +82,7 @@ STAND_INS = {
     "losh.networks.backbones.weights.torchvision_weights": _torchvision_weights,
     "torch.hub.load_state_dict_from_url": _ptlflow_weights,
     "losh.data.download.prepare.fetch": _no_download,
-    "losh.data.download.prepare._take_copies": _no_download,
+    "losh.data.download.prepare.fetch_mirrors": _no_download,
     "losh.train.trainer.INITIAL_SCALE": 1.0,  # or fp16 drops all of a case's few steps
     # No parameter reaches these, and they would take most of a case's time.
     "losh.core.stage.startup.prepare_process": lambda: None,

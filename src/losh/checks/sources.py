@@ -22,7 +22,6 @@ from losh.data.download.versions import (
     Version,
     WithFiles,
     can_be_fetched,
-    lacking_parts,
     survey_of,
     version_of,
 )
@@ -81,7 +80,7 @@ def _version_of_files(
     if found:
         skips = (project_params().get("frames") or {}).get("on_error") == "skip"
         require_readable(found, every_file=not skips)
-        lacking = lacking_parts(name, params)
+        lacking = found.missing() if found.is_known else []
         if read and lacking and not can_be_fetched(name, params):
             kept = "".join(f"; {path} is not read any more" for path in _left_behind(name, found))
             raise UserError(

@@ -104,7 +104,7 @@ def test_an_edit_makes_frames_and_flow_again_and_nothing_else_does(
     source = make_a2d(tmp_path / "source", train=2, test=1, num_frames=8)
     monkeypatch.setenv("LOSH_TINY", str(source))
     where = PublishedParams(kind="a2d_sentences", source=str(source))
-    download("tiny", where, tmp_path / "raw" / "tiny", tmp_path / "none")
+    download("tiny", where, tmp_path / "raw" / "tiny")
     estimator = FakeEstimator()
     monkeypatch.setattr(compute, "_new_estimator", lambda *_: estimator)
     frames, scratch = tmp_path / "frames" / "tiny", tmp_path / "scratch"

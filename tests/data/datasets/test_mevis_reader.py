@@ -65,7 +65,7 @@ def test_valid_has_no_masks_and_a_split_may_be_missing(root):
 def test_the_stages_keep_unions_empty_truths_and_the_release(whole, tmp_path, monkeypatch):
     monkeypatch.setenv("LOSH_D", str(whole))
     monkeypatch.setitem(RELEASES, "v2", {"train": 15, "valid_u": 10, "valid": 5})
-    dataset = download("d", PublishedParams(kind="mevis"), tmp_path / "raw", tmp_path / "none")
+    dataset = download("d", PublishedParams(kind="mevis"), tmp_path / "raw")
     assert dataset["release"] == "v2" and dataset["found"]["expressions without an object"] == 5
     extract_frames(tmp_path / "raw", tmp_path / "frames", TINY_FRAMES, tmp_path / "scratch")
     row = FrameStore(tmp_path / "frames").videos["train000002"]

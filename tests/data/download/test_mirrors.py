@@ -23,7 +23,7 @@ from losh.data.datasets.published.jhmdb_sentences import Reader
 from losh.data.datasets.sources import downloaded_videos, open_reader
 from losh.data.download import download
 from losh.data.download.mirrors import MIRRORS
-from losh.data.download.prepare import SOURCES, _find
+from losh.data.download.prepare import _find
 from losh.data.download.versions import files_of
 from losh.errors import UserError
 
@@ -104,7 +104,7 @@ def test_an_unreachable_sample_list_stops_only_those_who_require_it(served, caps
 
 def test_our_own_splits_never_ask_for_the_official_files(served, capsys):
     _, files = files_of("pairs", PairsParams(kind="jhmdb_pairs"))
-    assert (_find(KIND, files, SOURCES, "all")[0] / "videos").is_dir()
+    assert (_find(KIND, files, "all")[0] / "videos").is_dir()
     assert "/gone" not in capsys.readouterr().out
 
 
@@ -115,5 +115,5 @@ def test_the_disks_estimate_counts_a_download_until_it_is_done(served, split, le
     datasets = {KIND: {"kind": KIND, "split": split}}
     params = check_params(shipped(datasets=datasets, train__datasets=[KIND]))
     assert least < sum(download_sizes([KIND], params)) < most
-    _find(KIND, params.datasets[KIND], SOURCES, "all")
+    _find(KIND, params.datasets[KIND], "all")
     assert sum(download_sizes([KIND], params)) == 0

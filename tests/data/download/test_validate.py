@@ -128,4 +128,4 @@ def test_youtube_vos_2019_is_named_and_its_masks_of_first_frames_are_never_score
     (root / "meta_expressions/withdrawn").rename(root / "meta_expressions/test")
     report = check("refer_youtube_vos", root)
     assert report.complete and "YouTube-VOS 2019" in report.notes[0]
-    assert not any(video.annotated for video, _ in report.videos if video.split == "valid")
+    assert not any(video.annotated for video in report.videos if video.split == "valid")

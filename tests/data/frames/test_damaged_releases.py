@@ -40,7 +40,7 @@ class Release:
     def extract(self, params: FramesParams = STOP) -> dict:
         """Check and extract the release as it is now."""
         given = PublishedParams(kind=self.kind, source=str(self.root))
-        self.dataset = download("d", given, self.base / "raw", self.base / "none")
+        self.dataset = download("d", given, self.base / "raw")
         return extract_frames(self.base / "raw", self.base / "out", params, self.base / "scratch")
 
     @property

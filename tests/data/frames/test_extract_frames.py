@@ -22,7 +22,7 @@ def a2d(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A prepared tiny A2D-Sentences; returns the folder that holds `source` and `raw`."""
     make_a2d(tmp_path / "source", train=2, test=1, num_frames=12, missing=0)
     monkeypatch.setenv("LOSH_A2D", str(tmp_path / "source"))
-    download("a2d", PublishedParams(kind="a2d_sentences"), tmp_path / "raw", tmp_path / "none")
+    download("a2d", PublishedParams(kind="a2d_sentences"), tmp_path / "raw")
     return tmp_path
 
 

@@ -247,13 +247,11 @@ def test_pictures_that_are_missing_or_of_another_size(prepared, tmp_path, monkey
     monkeypatch.setenv("LOSH_REFCOCO", str(source))
     params, raw = objects_params(source), tmp_path / "raw"
     cv2.imwrite(str(source / "train2014" / f"{name_of(2)}.jpg"), np.zeros((20, 20, 3), np.uint8))
-    download("refcoco", params.datasets["refcoco"], raw, tmp_path / "sources")
+    download("refcoco", params.datasets["refcoco"], raw)
     with one_line_error(name_of(2), "20 x 20", "as COCO publishes it"):
         extract_frames(raw, tmp_path / "frames", params.frames, tmp_path / "scratch")
     for number in range(painted.PICTURES):
         if number % 4:
             (source / "train2014" / f"{name_of(number)}.jpg").unlink()
     with one_line_error("no training video", "Put its train split there"):
-        download(
-            "refcoco", params.datasets["refcoco"], raw, tmp_path / "sources", for_training=True
-        )
+        download("refcoco", params.datasets["refcoco"], raw, for_training=True)

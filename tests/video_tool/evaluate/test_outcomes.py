@@ -42,7 +42,7 @@ def prepare(tmp_path, monkeypatch):
         use_recipe("losh_sam2_videos", ROOT / "recipes")
         params, data = load_params(), tmp_path / "data"
         raw = data / "raw" / NAME
-        download(NAME, params.datasets[NAME], raw, tmp_path / "sources")
+        download(NAME, params.datasets[NAME], raw)
         extract_frames(raw, data / "frames" / NAME, params.frames, tmp_path / "scratch")
         parse_text(raw / "expressions.csv", data / "short_text" / f"{NAME}.csv", params.short_text)
         return params

@@ -5,7 +5,8 @@ import shlex
 import tarfile
 import zipfile
 import zlib
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from functools import lru_cache
 from pathlib import Path
 
@@ -14,11 +15,12 @@ from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.progress import Progress
-from losh.errors import UserError, first_line
+from losh.errors import NO_ROOM, UserError, first_line
 
 ARCHIVES = (".zip", ".tar", ".tar.gz", ".tgz", ".tar.bz2", ".tar.bz", ".tbz2", ".tar.xz")
 LARGE = 1 << 25
 """Bytes from which an archive is slow to list; a tar must even be read through."""
+MAKE_ROOM = "Make room, or unpack it on another disk and name that folder as the source"
 _SIGNATURES = {
     b"PK\x03\x04": "zip",
     b"\x1f\x8b": "tar",
@@ -90,12 +92,20 @@ def _joined(name: str) -> str:
     return shlex.quote(name.replace(".", ".joined.", 1))
 
 
-def broken(archive: Path, error: Exception) -> UserError:
-    """Return the error of an archive on which zipfile or tarfile has failed."""
-    return UserError(
-        f"{archive} cannot be unpacked ({first_line(error).rstrip(':')})",
-        "Where it is damaged or cut short, fetch it again; else unpack it by hand",
-    )
+@contextmanager
+def archive_errors(archive: Path) -> Iterator[None]:
+    """Turn a failure of zipfile or tarfile in the block into a UserError that names the archive."""
+    try:
+        yield
+    except (UserError, MemoryError):
+        raise
+    except Exception as error:  # damage makes them raise nearly anything
+        if isinstance(error, OSError) and error.errno in NO_ROOM:
+            raise UserError(f"{archive} cannot be unpacked ({error.strerror})", MAKE_ROOM) from None
+        raise UserError(
+            f"{archive} cannot be unpacked ({first_line(error).rstrip(':')})",
+            "Where it is damaged or cut short, fetch it again; else unpack it by hand",
+        ) from None
 
 
 def members(archive: Path) -> dict[str, int]:
@@ -104,13 +114,9 @@ def members(archive: Path) -> dict[str, int]:
     Raises:
         UserError: it is damaged, or no archive.
     """
-    try:
+    with archive_errors(archive):
         status = archive.stat()
         return _members(archive.resolve(), status.st_size, status.st_mtime_ns)
-    except MemoryError:
-        raise
-    except Exception as error:  # damage makes zipfile and tarfile raise nearly anything
-        raise broken(archive, error) from None
 
 
 def checksums(archive: Path) -> dict[str, int]:
@@ -119,17 +125,13 @@ def checksums(archive: Path) -> dict[str, int]:
     Raises:
         UserError: it is damaged.
     """
-    try:
+    with archive_errors(archive):
         if form_of(archive) == "zip":
             with zipfile.ZipFile(archive) as zipped:
                 return {m.filename.replace("\\", "/"): m.CRC for m in zipped.infolist()}
         with tarfile.open(archive) as file:
             opened = ((m.name, file.extractfile(m)) for m in file if m.isfile())
             return {name: zlib.crc32(data.read()) for name, data in opened if data}
-    except MemoryError:
-        raise
-    except Exception as error:  # as in `members`
-        raise broken(archive, error) from None
 
 
 @lru_cache(maxsize=4)

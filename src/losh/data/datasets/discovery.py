@@ -71,7 +71,7 @@ class Discovery:
     """What a source has of one kind of dataset."""
 
     source: Path
-    reader: type[DatasetReader]
+    kind: str
     loose: list[tuple[str, Path]] = field(default_factory=list)
     """Each a documented path, and the user's file or folder that stands for it."""
     archives: list[Archive] = field(default_factory=list)
@@ -87,6 +87,11 @@ class Discovery:
     """Parts that are set aside, as in old/ or in another dataset's folder."""
     unopened: list[Path] = field(default_factory=list)
     """Archives that would take long to look through, and that no split needs."""
+
+    @cached_property
+    def reader(self) -> type[DatasetReader]:
+        """That of its kind."""
+        return reader_class(self.kind)
 
     def candidates(self) -> list[Candidate]:
         """Return what is read, loose or packed."""
@@ -156,6 +161,12 @@ class Discovery:
         return not any(archive.has_archives for archive in self.archives)
 
     @property
+    def is_settled(self) -> bool:
+        """Whether deeper folders may add nothing."""
+        # One's own folder is in one place: predictions/masks must never stand in for masks.
+        return not self.missing() or (traits_of(self.kind).is_in_one_place and bool(self.parts()))
+
+    @property
     def root(self) -> Path | None:
         """The user's folder that has the layout as it is; None if that must be put together."""
         roots = {base_of(path, place) for path, place in self.loose} or {self.source}
@@ -177,13 +188,14 @@ class Discovery:
     def remarks(self) -> list[UserError]:
         """Name what is not read although it may hold something that is missing."""
         absent, named, lines = self.absent(), list[Path](), []
+        usual = {part: paths[0] for part, paths in self.reader.layout.parts.items()}
         for other in sorted(self.others, key=lambda other: len(other.names)):
             if not set(named).isdisjoint(other.path.parents):
                 continue
             parts = self._resembled(other).union(*(self._words.get(w, ()) for w in other.inside))
             if other.fault and (absent or parts - self.parts(packed=False)):
                 lines.append(other.fault)
-            elif wanted := sorted(self.reader.layout.parts[part][0] for part in parts & absent):
+            elif wanted := sorted(usual[part] for part in parts & absent):
                 what = f"{other.path}{_contents(other.path)}"
                 if other.path.is_dir() and not _is_filled(other.path):
                     lines.append(UserError(f"{other.path} is empty"))
@@ -194,12 +206,10 @@ class Discovery:
         for path, place in () if self.missing() else self.loose:
             own = [group for group in self.reader.layout.groups if self.paths[path] in group]
             if own and all(absent.intersection(group) for group in own) and place.is_dir():
-                wanted = [self.reader.layout.parts[part][0] for part in own[0] if part in absent]
+                wanted = [usual[part] for part in own[0] if part in absent]
                 lines.append(UserError(f"{place} is of no use without {', '.join(wanted)}"))
         there = self.parts()
-        lacking = [
-            paths[0] for part, paths in self.reader.layout.parts.items() if part not in there
-        ]
+        lacking = [path for part, path in usual.items() if part not in there]
         for archive in self.unopened if lacking else ():
             advice = f"If it holds {' or '.join(lacking[:3])}, unpack it"
             lines.append(UserError(f"{archive} is not looked through", advice))
@@ -235,7 +245,7 @@ def discover(source: Path, kind: str, above: tuple[Names, ...] = ((),)) -> Disco
     Args:
         above: of a folder into which an archive was unpacked, `Archive.above`.
     """
-    found = Discovery(source, reader_class(kind))
+    found = Discovery(source, kind)
     root = source.parent if source.is_file() else source
 
     def entries(at: Names) -> dict[str, bool]:
@@ -248,24 +258,20 @@ def discover(source: Path, kind: str, above: tuple[Names, ...] = ((),)) -> Disco
     at_top, is_named = set[str](), False
     for depth, level in groupby(sorted(places, key=len), len):
         wrapped = [places[wrapper] for wrapper in level]
-        is_settled = _is_settled(found, kind)
+        listed = [(root.joinpath(*names), names, path) for one in wrapped for names, path in one]
+        is_settled = found.is_settled
         if is_settled:
-            found.others += [_Other(root.joinpath(*n), n) for one in wrapped for n, _ in one]
+            found.others += [_Other(at, names) for at, names, _ in listed]
         if is_named:
-            found.unread += [Candidate(p, root.joinpath(*n)) for x in wrapped for n, p in x if p]
-            found.unopened += [
-                root.joinpath(*names)
-                for one in wrapped
-                for names, _ in one
-                if names[-1].lower().endswith(ARCHIVES)
-            ]
+            found.unread += [Candidate(path, at) for at, _, path in listed if path]
+            found.unopened += [at for at, _, _ in listed if at.name.lower().endswith(ARCHIVES)]
             continue
-        offers = [_offer(found, root, above, one, kind) for one in wrapped]
+        offers = [_offer(found, root, above, one) for one in wrapped]
         _take(found, [one for one in offers if one.loose or one.archives], at_top, is_settled)
         found.others += [other for offer in offers for other in offer.others if not is_settled]
         found.unopened += [path for offer in offers for path in offer.unopened]
         if depth == 0:
-            at_top, is_named = found.parts(), _is_settled(found, kind)
+            at_top, is_named = found.parts(), found.is_settled
     rivals = {one.place for one in found.rivals}
     for path in sorted(found.paths.keys() - dict(found.loose).keys()):
         # A user's reader may have parts where the search does not go, such as in a hidden folder.
@@ -275,12 +281,6 @@ def discover(source: Path, kind: str, above: tuple[Names, ...] = ((),)) -> Disco
                 found.loose.append((path, base / path))
     _leave_spare_archives(found)
     return found
-
-
-def _is_settled(found: Discovery, kind: str) -> bool:
-    """Whether deeper folders may add nothing."""
-    # One's own folder is in one place: predictions/masks must never stand in for masks.
-    return not found.missing() or (traits_of(kind).is_in_one_place and bool(found.parts()))
 
 
 def base_of(path: str, place: Path) -> Path | None:
@@ -379,21 +379,17 @@ def _walk(
 
 
 def _offer(
-    found: Discovery,
-    root: Path,
-    above: tuple[Names, ...],
-    places: list[tuple[Names, str | None]],
-    kind: str,
+    found: Discovery, root: Path, above: tuple[Names, ...], places: list[tuple[Names, str | None]]
 ) -> Discovery:
     """Return what one wrapping folder has."""
-    offer, nearest = Discovery(found.source, found.reader), dict[str, int]()
+    offer, nearest = Discovery(found.source, found.kind), dict[str, int]()
     for names, path in places:
         if path and nearest.setdefault(path, len(names)) == len(names):
             offer.loose.append((path, root.joinpath(*names)))
         elif path:
             offer.rivals.append(Candidate(path, root.joinpath(*names)))
     is_usable = not found.reader.layout.lacking(found.parts() | offer.parts())
-    is_settled = _is_settled(found, kind)
+    is_settled = found.is_settled
     is_whole = is_settled or not found.absent() & offer.absent()
     sought = found.reader.layout.parts.keys() - offer.parts()
     unnamed = set[str]() if is_settled else sought - found.parts()
@@ -412,7 +408,7 @@ def _offer(
         # Beside a whole dataset, a tar whose name tells nothing may hold an optional part.
         if is_whole and is_slow and sought.isdisjoint(found._resembled(other) or unnamed):
             offer.unopened.append(place)
-        elif form and not (is_usable and traits_of(kind).is_in_one_place):
+        elif form and not (is_usable and traits_of(found.kind).is_in_one_place):
             try:
                 archive = _look_into(found, place, [(*start, *names[:-1]) for start in above])
                 if archive.holds or (archive.has_archives and not is_whole):

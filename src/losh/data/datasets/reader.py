@@ -277,14 +277,7 @@ class DatasetReader(ABC):
         return False
 
     def choose(self, params: Any) -> Any:
-        """Return the record for the dataset's entry of params.yaml; by default `choose_frames`."""
-        return self.choose_frames(params.seed, params.require_sample_list)
-
-    def choose_frames(self, seed: int, must_be_published: bool) -> Any:
-        """Choose the scored frames if the publication leaves them open; return the record.
-
-        None for all datasets but JHMDB-Sentences.
-        """
+        """Return the `record` for the dataset's entry of params.yaml, if it needs one."""
         return None
 
     def __reduce__(self) -> tuple[Any, ...]:

@@ -13,12 +13,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from losh.core.dataset_traits import traits_of
 from losh.core.reuse.digests import remembered
 from losh.core.runtime.hashes import fingerprint
 from losh.data.datasets.discovery import MARKS, Archive, Discovery, base_of, discover
 from losh.data.download.fetch import unpacked_in
-from losh.data.download.origins import origins
+from losh.data.download.origins import say_origins
 from losh.errors import UserError
 from losh.migrations.unpacking import sort_into_stores
 
@@ -52,7 +51,7 @@ def _holds(store: Path, version: str) -> bool:
     return (store / _VERSION).is_file() and (store / _VERSION).read_text() == version
 
 
-def assemble(found: Discovery, kind: str, folder: Path) -> tuple[Path, Discovery]:
+def assemble(found: Discovery, folder: Path) -> tuple[Path, Discovery]:
     """Return the folder with a source's layout, and the discovery with what its archives held.
 
     That folder is the user's if it has the layout as it is; else it is `folder`.
@@ -65,7 +64,7 @@ def assemble(found: Discovery, kind: str, folder: Path) -> tuple[Path, Discovery
     if found.source.resolve().is_relative_to(folder.resolve()):
         if found.root is None:
             raise UserError(f"{found.source} lies in {folder}, which download fills", "Move it out")
-        _say_origins(kind, found, found, [])
+        say_origins(found, found, [])
         return found.root, found
     stores = {one.path: store_of(one.path, found.source, folder) for one in found.archives}
     versions = {path: _version(path, found.source) for path in stores}
@@ -75,7 +74,7 @@ def assemble(found: Discovery, kind: str, folder: Path) -> tuple[Path, Discovery
     opened = [
         inner
         for one in found.archives
-        for inner in _unpack(one, stores[one.path], versions[one.path], kind, _NESTING)
+        for inner in _unpack(one, stores[one.path], versions[one.path], found.kind, _NESTING)
     ]
     unpacked = [inner for _, inner in opened]
     packed = [place for inner in reversed(unpacked) for place in inner.loose]
@@ -89,7 +88,7 @@ def assemble(found: Discovery, kind: str, folder: Path) -> tuple[Path, Discovery
         refusals=[error for inner in unpacked for error in inner.refusals],
     )
     whole.require_usable()
-    _say_origins(kind, found, whole, opened)
+    say_origins(found, whole, opened)
     _link(folder, {} if found.root else _tree(whole))
     for store in leftovers(folder, [inner.source for inner in unpacked]):
         print(
@@ -97,15 +96,6 @@ def assemble(found: Discovery, kind: str, folder: Path) -> tuple[Path, Discovery
             "has or needs. Delete it, or move what it holds into the source"
         )
     return found.root or folder, whole
-
-
-def _say_origins(
-    kind: str, found: Discovery, whole: Discovery, opened: list[tuple[Path, Discovery]]
-) -> None:
-    lines = origins(found, whole, opened)
-    is_given = traits_of(kind).is_in_one_place and found.root == found.source
-    if not (whole.missing() or is_given):  # with a missing part, nothing is read yet
-        print(*lines, sep="\n")
 
 
 def leftovers(folder: Path, used: list[Path]) -> list[Path]:

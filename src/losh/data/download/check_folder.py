@@ -13,7 +13,7 @@ from losh.core.media.decoding import NOTHING
 from losh.core.media.images import VOID
 from losh.core.runtime.limits import MAX_CHARACTERS, excerpt
 from losh.core.tables import Table, read_text, read_typed_table, tidy
-from losh.data.datasets.folder import ALL, CLASS, DENSE, MASKS, SPARSE, VIDEOS, object_name
+from losh.data.datasets.folder import ALL, CLASS, DENSE, MASKS, SPARSE, TABLE, VIDEOS, object_name
 from losh.data.datasets.reader import Expression
 from losh.data.download.folder_media import Fault, Inspected, label_files, visible
 from losh.data.download.folder_scan import Scanned, scan_videos
@@ -26,7 +26,6 @@ from losh.data.download.split_leaks import (
 )
 from losh.errors import UserError
 
-TABLE = "expressions.csv"
 REQUIRED = ("video", "expression", "split")
 MADE_BY = "made_by"
 """The column that names the model of masks which no person drew or checked."""

@@ -1,6 +1,5 @@
 """Fetch published files and unpack archives; unfinished files never have their final name."""
 
-import errno
 import hashlib
 import json
 import os
@@ -18,11 +17,10 @@ from losh.core.runtime.files import write_json
 from losh.core.runtime.hub import explained
 from losh.core.runtime.limits import MAX_ARCHIVE_FILES, MAX_UNPACKED_BYTES
 from losh.core.runtime.progress import Progress
-from losh.data.datasets.archives import broken, form_of
+from losh.data.datasets.archives import MAKE_ROOM, archive_errors, form_of
 from losh.data.datasets.discovery import MARKS
 from losh.errors import UserError, first_line
 
-MAKE_ROOM = "Make room, or unpack it on another disk and name that folder as the source"
 PAUSES = (1, 2, 4, 8, 16)
 """Seconds before each new attempt at a download. One that gets further starts the row again."""
 TIMEOUT = 30
@@ -208,7 +206,7 @@ def unpack(archive: Path, target: Path) -> None:
         UserError: the archive is broken or too large, or a tar with links, devices or files
             outside `target`.
     """
-    try:
+    with archive_errors(archive):
         target.mkdir(parents=True, exist_ok=True)
         free = shutil.disk_usage(target).free
         if form_of(archive) == "zip":  # is_zipfile is true of a tar that ends in a zip, too
@@ -220,12 +218,6 @@ def unpack(archive: Path, target: Path) -> None:
                     zipped.extract(member, target)  # which keeps names within target, and no links
         else:
             _unpack_tar(archive, target, free)
-    except (UserError, MemoryError):
-        raise
-    except Exception as error:  # damage makes zipfile and tarfile raise nearly anything
-        if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
-            raise UserError(f"{archive} cannot be unpacked ({error.strerror})", MAKE_ROOM) from None
-        raise broken(archive, error) from None
 
 
 def _check_room(archive: Path, files: int, size: int, free: int) -> None:

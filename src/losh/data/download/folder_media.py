@@ -136,9 +136,8 @@ def inspect(
     name, media = video
     frames = frames_in(root / media)
     inspected = Inspected(media, frames)
-    faults = list(_measure(root, inspected, look))
-    if faults:
-        return inspected, faults
+    if fault := _measure(root, inspected, look):
+        return inspected, [fault]
     measured = deepcopy(inspected)
     faults = _inspect_masks(root, name, inspected)
     if faults and not frames and not is_raw(root / media):
@@ -172,20 +171,17 @@ def _fault(error: UserError, root: Path, file: str) -> Fault:
 
 def _measure(
     root: Path, inspected: Inspected, look: Callable[[np.ndarray], object]
-) -> Iterator[Fault]:
-    """Decode a whole video for its length and size; yield why it cannot be used."""
+) -> Fault | None:
+    """Decode a whole video for its length and size; return why it cannot be used."""
     media, names = inspected.media, inspected.frames
     if (root / media).is_dir() and not names:
-        yield Fault(media, 0, "holds no .jpg or .png frame, and no .tif")
-        return
+        return Fault(media, 0, "holds no .jpg or .png frame, and no .tif")
     if unread := unread_pictures(root / media, names):
         what = f"holds {len(unread)} picture(s) that would be left out, such as {unread[0]}"
-        yield Fault(media, 0, f"{what}; save them as its other frames are, or move them away")
-        return
+        return Fault(media, 0, f"{what}; save them as its other frames are, or move them away")
     stems = Counter(PurePosixPath(name).stem for name in names)
     if twice := [stem for stem, times in stems.items() if times > 1]:
-        yield Fault(media, 0, f"holds two frames called {twice[0]}")
-        return
+        return Fault(media, 0, f"holds two frames called {twice[0]}")
     try:
         for t, (frame, name) in enumerate(read_frames(root / media, names)):
             picture = decode_image(frame, name) if isinstance(frame, bytes) else frame
@@ -193,16 +189,15 @@ def _measure(
                 inspected.height, inspected.width = picture.shape[:2]
             if fault := _size_fault(picture.shape, inspected):
                 apart = f"; unrelated pictures go into {VIDEOS}/ itself" * bool(names)
-                yield Fault(media, 0, f"frame {names[t] if names else t} {fault}{apart}")
-                return
+                return Fault(media, 0, f"frame {names[t] if names else t} {fault}{apart}")
             if names and (count := frame_count(root / media / names[t])) > 1:
                 what = f"is a video of {count} frames; put it into {VIDEOS}/ itself"
-                yield Fault(f"{media}/{names[t]}", 0, what)
-                return
+                return Fault(f"{media}/{names[t]}", 0, what)
             inspected.num_frames = t + 1
             look(picture)
     except UserError as error:
-        yield _fault(error, root, f"{media}/{names[inspected.num_frames]}" if names else media)
+        return _fault(error, root, f"{media}/{names[inspected.num_frames]}" if names else media)
+    return None
 
 
 def _size_fault(shape: Sequence[int], inspected: Inspected) -> str:

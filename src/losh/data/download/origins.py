@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from losh.core.dataset_traits import traits_of
 from losh.data.datasets.discovery import Discovery
 from losh.data.datasets.duplicate_parts import Candidate, require_agreeing, require_copy
 from losh.errors import some_of
@@ -12,10 +13,10 @@ _SHOWN = 8
 """Places that a note names."""
 
 
-def origins(
+def say_origins(
     found: Discovery, whole: Discovery, unpacked: Sequence[tuple[Path, Discovery]]
-) -> list[str]:
-    """Return a line for each part that is read, and notes on the candidates that are not.
+) -> None:
+    """Print a line for each part that is read, and notes on the candidates that are not.
 
     Args:
         found: the discovery of the source.
@@ -54,7 +55,9 @@ def origins(
     unread = [one for one in unread if one.place not in archives.values()]
     if places := sorted({str(one) for one in unread if found.paths[one.path] in layout.parts}):
         lines.append(f"note: also found, and not read: {some_of(places, _SHOWN)}")
-    return lines
+    is_given = traits_of(found.kind).is_in_one_place and found.root == found.source
+    if not (whole.missing() or is_given):  # with a missing part, nothing is read yet
+        print(*lines, sep="\n")
 
 
 def _lines(part: str, own: list[Candidate], packed: list[Candidate]) -> Iterator[str]:

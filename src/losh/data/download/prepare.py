@@ -10,7 +10,7 @@ from dataclasses import fields, replace
 from functools import partial
 from itertools import filterfalse
 from pathlib import Path
-from typing import Any, cast
+from typing import Any, NamedTuple, cast
 
 from losh.core.media.tiffs import TIFFS
 from losh.core.params import (
@@ -64,11 +64,21 @@ COLUMNS = tuple(field.name for field in fields(Expression) if field.name != MADE
 """Of expressions.csv. MADE_BY follows where a row has it."""
 
 
+class _Taken(NamedTuple):
+    """A dataset that has been checked."""
+
+    reader: DatasetReader
+    videos: Sequence[Video]
+    """Those that exist."""
+    dataset: dict[str, Any]
+    """For dataset.json."""
+    report: str
+
+
 def download(
     name: str,
     params: DatasetParams,
     out: Path,
-    sources: Path = SOURCES,
     for_training: bool = False,
     watched: Path | None = None,
     trial: Trial | None = None,
@@ -77,7 +87,7 @@ def download(
     """Prepare `out`, data/raw/<name>, and return the contents of dataset.json.
 
     The dataset is generated, or found, unpacked and checked; a user's files stay where they are.
-    `sources` is where users put datasets; `for_training`: it must have training videos.
+    `for_training`: it must have training videos.
     `watched` is the file in which `check` has written the version of the dataset's files.
     With `trial`, all files are checked, but later stages get only a few videos.
     `scope`: the splits to prepare, unless `watched` names more.
@@ -89,17 +99,19 @@ def download(
     # The mark of a complete folder: an unfinished run must not leave an old one.
     (out / "dataset.json").unlink(missing_ok=True)
     if isinstance(params, MovingShapesParams):
-        return _generate(name, params, out, trial, scope)
-    version = version_of(name, params, sources)
+        return _write(out, _generate(name, params, out), trial, scope)
+    version = version_of(name, params)
     checked = _checked(version, watched, scope)
     if (scope := cast(Scope, checked.get(SPLITS, "all"))) == "none":
-        dataset = _leave_out(name, params.kind, out, trial)
+        taken = _leave_out(name, params.kind, out)
     elif isinstance(params, FolderParams):
-        dataset = _take_folder(name, params, out, sources, trial, scope)
+        taken = _take_folder(name, params, scope)
     else:
-        dataset = _take_published(name, params, out, sources, for_training, trial, scope)
-    if params.kind != "folder" or is_assembled(unpacked_folder(name, sources)):
-        version = version_of(name, params, sources)
+        taken = _take_published(name, params, for_training, scope)
+        list_files(out, taken.reader.root, taken.videos)
+    dataset = _write(out, taken, trial, scope)
+    if params.kind != "folder" or is_assembled(unpacked_folder(name)):
+        version = version_of(name, params)
     write_json(out / SEEN, {"checked": checked, "read": version})
     return dataset
 
@@ -119,30 +131,24 @@ def _checked(version: Version, watched: Path | None, scope: Scope) -> Version:
     return checked
 
 
-def _leave_out(name: str, kind: str, out: Path, trial: Trial | None) -> dict[str, Any]:
-    """Write the tables of a dataset without videos, which later stages pass through."""
+def _leave_out(name: str, kind: str, out: Path) -> _Taken:
+    """Return a dataset without videos, which later stages pass through."""
     print(f"note: {name} gets no scores: its scored videos are not here, and nothing is trained")
     dataset = {"media": "embedded", "complete": False, "expected": {}, "found": {}, "faults": {}}
-    return _write(out, reader_class(kind)(name, kind, out), [], dataset, "", trial)
+    return _Taken(reader_class(kind)(name, kind, out), [], dataset, "")
 
 
 def _take_published(
-    name: str,
-    params: PublishedParams | PairsParams,
-    out: Path,
-    sources: Path,
-    for_training: bool,
-    trial: Trial | None,
-    scope: Scope,
-) -> dict[str, Any]:
+    name: str, params: PublishedParams | PairsParams, for_training: bool, scope: Scope
+) -> _Taken:
     """Fetch, unpack and check a published dataset."""
-    owner, files = files_of(name, params, sources)
-    with _locked(owner, sources):
+    owner, files = files_of(name, params)
+    with _locked(owner):
         if (files.source or "").startswith(HUB) and not os.environ.get(variable_of(owner)):
-            ours = resolve_in_repo(sources / owner)
+            ours = resolve_in_repo(SOURCES / owner)
             require_writable(ours, str(files.source))
             fetch_repository(str(files.source).removeprefix(HUB), ours)
-        source, found = _find(owner, files, sources, scope)
+        source, found = _find(owner, files, scope)
     reader = reader_class(params.kind)(name, params.kind, source)
     reader = replace(reader, record=reader.choose(params))
     report = validate(reader, files.verify, scored_only=scope == "scored")
@@ -151,32 +157,28 @@ def _take_published(
             f"note: {archive.path} is not read, since its folders are there unpacked. If it has "
             "the missing videos, unpack it over them"
         )
-    if for_training and not any(video.split == "train" for video, _ in report.videos):
+    if for_training and not any(video.split == "train" for video in report.videos):
         raise UserError(
             f"{name} has no training video in {found.source if found else source}, but train."
             f"datasets names it{f'. {found.found()}' if found else ''}",
             f"Put its train split there, or take {name} out of train.datasets",
         )
     print(report.text(), end="")
-    videos = [video for video, _ in report.videos]
-    list_files(out, reader.root, videos)
     media = {"media": "linked"} | ({} if owner == name else {"files_of": owner})
-    return _write(out, reader, videos, media | report.as_json(), report.text(), trial)
+    return _Taken(reader, report.videos, media | report.as_json(), report.text())
 
 
-def _locked(name: str, sources: Path) -> AbstractContextManager[bool]:
+def _locked(name: str) -> AbstractContextManager[bool]:
     """Lock a dataset's files: experiments that run at once share the repository's."""
-    folder = unpacked_folder(name, sources)
+    folder = unpacked_folder(name)
     if fault := dead_link(folder):
         raise fault
     return locked(folder, wait=True)
 
 
-def _gather(
-    name: str, params: WithFiles, sources: Path, scope: Scope
-) -> tuple[Path, Discovery | None]:
+def _gather(name: str, params: WithFiles, scope: Scope) -> tuple[Path, Discovery | None]:
     """Return the folder with what the user's source has; without a source, what was unpacked."""
-    source, folder = given_source(name, params.source, sources), unpacked_folder(name, sources)
+    source, folder = given_source(name, params.source), unpacked_folder(name)
     if source is None:
         if is_assembled(folder):
             print(f"note: {name} has no source any more, so it is read from {folder}")
@@ -191,12 +193,10 @@ def _gather(
     require_readable(found, every_file=False)
     if scope == "scored":
         found = without_packed_training(found, folder)
-    return assemble(found, params.kind, folder)
+    return assemble(found, folder)
 
 
-def _find(
-    name: str, params: PublishedParams, sources: Path, scope: Scope
-) -> tuple[Path, Discovery | None]:
+def _find(name: str, params: PublishedParams, scope: Scope) -> tuple[Path, Discovery | None]:
     """Return the folder with the published layout, and what the source has.
 
     The folder is the user's, or is unpacked from the user's archives or from those that we fetch.
@@ -204,8 +204,8 @@ def _find(
     Raises:
         UserError: something is missing that only a person can fetch, or that could not be fetched.
     """
-    reader, ours = reader_class(params.kind), resolve_in_repo(sources / name)
-    folder, found = _gather(name, params, sources, scope)
+    reader, ours = reader_class(params.kind), resolve_in_repo(SOURCES / name)
+    folder, found = _gather(name, params, scope)
     source = found.source if found else None
     existing = found.parts() if found else set(reader.layout.locate(folder))
     layout = reader.layout
@@ -237,26 +237,28 @@ def _find(
     require_writable(ours, " and ".join(file.file for file in required))
     if found:
         print(f"note: {name} lacks {', '.join(missing)}, which is fetched. {found.found()}")
+    # The optional files come first: once the required ones are there, nothing is fetched any more.
+    optional = [file for file in wanted if file.optional]
+    fetch_or_explain = partial(_fetch_or_explain, manual)
+    take_copies = partial(fetch_mirrors, params.kind, folder=ours, fetch=fetch_or_explain)
     if params.kind in MIRRORS:
-        # First: once the required files are there, nothing is fetched any more.
-        optional = [part for file in wanted if file.optional for part in file.parts]
         try:
-            _take_copies(params.kind, optional, ours, manual)
+            take_copies(part for file in optional for part in file.parts)
         except UserError as error:
             if params.require_sample_list:
                 raise
-            cause = str(error).splitlines()[0]
+            cause = first_line(error)
             print(f"{name}: going on without the published list of scored frames ({cause})")
-    else:  # first, for the same reason
-        for file in (file for file in wanted if file.optional and file.url):
-            _take_parts(file, [reader.layout.parts[part][0] for part in file.parts], ours, manual)
+    else:
+        for file in (file for file in optional if file.url):
+            _take_parts(file, [layout.parts[part][0] for part in file.parts], ours, manual)
     for file in required:
         if params.kind not in MIRRORS:
-            _fetch_or_explain(manual, file.url, ours / file.file, file.md5)
+            fetch_or_explain(file.url, ours / file.file, file.md5)
             continue
         if prefers_mirrors(params):
             try:
-                _take_copies(params.kind, file.parts, ours, manual)
+                take_copies(file.parts)
                 continue
             except UserError as error:
                 print(f"{name}: {first_line(error)}. Trying the official files, which are larger")
@@ -264,8 +266,8 @@ def _find(
             fetch(file.url, ours / file.file, file.md5)
         except UserError as error:
             print(f"{name}: {error.what}")
-            _take_copies(params.kind, file.parts, ours, manual)
-    return _find(name, params, sources, scope)
+            take_copies(file.parts)
+    return _find(name, params, scope)
 
 
 def _take_parts(file: PublishedFile, paths: Sequence[str], folder: Path, manual: str) -> None:
@@ -289,14 +291,7 @@ def _fetch_or_explain(manual: str, url: str, target: Path, md5: str) -> None:
         raise UserError(f"{error}\nOr by hand: {manual}") from None
 
 
-def _take_copies(kind: str, parts: Sequence[str], folder: Path, manual: str) -> None:
-    """Fetch unofficial copies; where none can be reached, say how to get the files by hand."""
-    fetch_mirrors(kind, parts, folder, partial(_fetch_or_explain, manual))
-
-
-def _generate(
-    name: str, params: MovingShapesParams, out: Path, trial: Trial | None, scope: Scope
-) -> dict[str, Any]:
+def _generate(name: str, params: MovingShapesParams, out: Path) -> _Taken:
     """Generate MovingShapes, whose media lie in the raw folder itself."""
     from losh.data.moving_shapes.generate import generate  # other datasets need no generator
 
@@ -304,10 +299,8 @@ def _generate(
     reader = reader_class("moving_shapes")(name, "moving_shapes", out)
     report = validate(reader, "names")
     report.expected = {"train videos": params.train_videos, "test videos": params.test_videos}
-    dataset = {"media": "embedded"} | report.as_json()
     print(f"download: generated {params.train_videos} training and {params.test_videos} test clips")
-    videos = [video for video, _ in report.videos if scope == "all" or video.split != "train"]
-    return _write(out, reader, videos, dataset, report.text(), trial)
+    return _Taken(reader, report.videos, {"media": "embedded"} | report.as_json(), report.text())
 
 
 def require_faultless(source: Path, kept: Path | None = None) -> Checked:
@@ -327,20 +320,18 @@ def require_faultless(source: Path, kept: Path | None = None) -> Checked:
     return checked
 
 
-def _take_folder(
-    name: str, params: FolderParams, out: Path, sources: Path, trial: Trial | None, scope: Scope
-) -> dict[str, Any]:
+def _take_folder(name: str, params: FolderParams, scope: Scope) -> _Taken:
     """Check a user's folder as `losh check-data` does.
 
     Raises:
         UserError: the folder is missing, or has faults, which are printed first.
     """
-    with _locked(name, sources):
-        source, found = _gather(name, params, sources, scope)
+    with _locked(name):
+        source, found = _gather(name, params, scope)
     if not (found or is_assembled(source)):
         raise UserError(
             f"the folder of {name} is missing",
-            f"Put it at {sources / name}, or name it in datasets.{name}.source or "
+            f"Put it at {SOURCES / name}, or name it in datasets.{name}.source or "
             f"{variable_of(name)}; docs/reference/own_data.md says what it holds",
         )
     if found and found.missing():
@@ -361,8 +352,7 @@ def _take_folder(
     }
     if counts := _without_footage(source, len(checked.videos)):
         dataset |= {"complete": False, MISSING: counts}
-    videos = [video for video in reader.videos() if scope == "all" or video.split != "train"]
-    return _write(out, reader, videos, dataset, text, trial)
+    return _Taken(reader, reader.videos(), dataset, text)
 
 
 def missing_videos(raw: Path) -> dict[str, dict[str, int]]:
@@ -391,18 +381,13 @@ def _without_footage(folder: Path, videos: int) -> dict[str, dict[str, int]]:
     return {"annotated": {"missing": lost, "listed": lost + videos}} if lost else {}
 
 
-def _write(
-    out: Path,
-    reader: DatasetReader,
-    videos: Sequence[Video],
-    dataset: dict[str, Any],
-    report: str,
-    trial: Trial | None,
-) -> dict[str, Any]:
+def _write(out: Path, taken: _Taken, trial: Trial | None, scope: Scope) -> dict[str, Any]:
     """Write report.txt, record.json, videos.csv, expressions.csv, boxes.json, then dataset.json.
 
-    `videos` are those that exist. videos.csv has the digest of each one's files.
+    videos.csv has the digest of each video's files.
     """
+    reader, videos, dataset, report = taken
+    videos = [video for video in videos if scope == "all" or video.split != "train"]
     with atomic_write(out / "report.txt") as part:
         part.write_text(report, encoding="utf-8")
     (out / "record.json").unlink(missing_ok=True)

@@ -43,11 +43,11 @@ class Report:
     verified: str
     """names or decode."""
     expected: dict[str, int]
+    videos: list[Video]
+    """Those that exist."""
     release: str = ""
     """Which of several releases it is (MeViS)."""
     found: dict[str, int] = field(default_factory=dict)
-    videos: list[tuple[Video, int]] = field(default_factory=list)
-    """Videos that exist, each with the bytes of its files."""
     faults: dict[str, list[str]] = field(default_factory=lambda: {what: [] for what in FAULTS})
     notes: list[str] = field(default_factory=list)
     """Oddities that are no faults, and how they are read."""
@@ -124,7 +124,7 @@ def validate(reader: DatasetReader, verify: str, scored_only: bool = False) -> R
         folder = listed[0].media.parent
         there = ", ".join(names_in(folder)[:5]) or "nothing"
         raise UserError(f"{what}: {folder} has {there}", f"It should have {listed[0].media.name}")
-    report = Report(reader.name, verify, expected, getattr(reader, "release", ""))
+    report = Report(reader.name, verify, expected, videos, getattr(reader, "release", ""))
     names, listed_names = {v.video for v in videos}, {v.video for v in listed}
     described = [expression for expression in expressions if expression.video in names]
     noun = "images" if reader.protocol == "refcoco" else "videos"
@@ -143,9 +143,9 @@ def validate(reader: DatasetReader, verify: str, scored_only: bool = False) -> R
     report.faults["unknown"] = sorted({e.video for e in expressions} - listed_names)
     highest = max([_MOST_OBJECTS, *(int(e.instance) for e in described if e.instance.isdecimal())])
     decode = partial(_decode, reader, secrets.token_hex(8))
-    with map_items(decode, [v.video for v in videos] if verify == "decode" else []) as decoded:
+    with map_items(decode, videos if verify == "decode" else []) as decoded:
         for video in Progress(videos, desc=f"check {reader.name}", unit="video"):
-            report.videos.append((video, _check_files(reader, video, report.faults)))
+            _check_files(reader, video, report.faults)
             for files in reader.numbered_masks(video):
                 _require_numbers(reader.kind, files, highest)
             if verify == "decode":
@@ -193,8 +193,8 @@ def missing_by_split(
     return missing
 
 
-def _check_files(reader: DatasetReader, video: Video, faults: dict[str, list[str]]) -> int:
-    """Note each file of a video that is missing or empty; return the bytes of all of them."""
+def _check_files(reader: DatasetReader, video: Video, faults: dict[str, list[str]]) -> None:
+    """Note each file of a video that is missing or empty."""
     media, frames = _relative(reader, str(video.media)), len(video.frame_names)
     for what, fault in (("lacking", video.lacking), ("partial", video.partial)):
         faults[what] += [_relative(reader, fault)] if fault else []
@@ -204,30 +204,24 @@ def _check_files(reader: DatasetReader, video: Video, faults: dict[str, list[str
         faults["lacking"].append(f"{media}: {frames} frames, but masks of {video.masked}")
     if video.masked is not None and not video.annotated:
         faults["lacking"].append(f"{video.video}: no frame that is scored")
-    total = 0
     for path in video.files:
         name = _relative(reader, str(path))
         try:
-            size = path.stat().st_size
+            if path.stat().st_size == 0:
+                faults["unreadable"].append(f"{name}: empty")
         except OSError:
             faults["lacking"].append(name)
-            continue
-        total += size
-        if size == 0:
-            faults["unreadable"].append(f"{name}: empty")
-    return total
 
 
 @lru_cache(maxsize=1)
-def _opened(reader: DatasetReader, check: str) -> tuple[DatasetReader, dict[str, Video]]:
+def _opened(reader: DatasetReader, check: str) -> DatasetReader:
     """Return a worker's own copy, whose tables are read once per check."""
-    return reader, {video.video: video for video in reader.videos()}
+    return reader
 
 
-def _decode(reader: DatasetReader, check: str, name: str) -> list[str]:
+def _decode(reader: DatasetReader, check: str, video: Video) -> list[str]:
     """Read every frame and mask of a video; return the messages of those that fail."""
-    reader, videos = _opened(reader, check)
-    video, faults = videos[name], list[str]()
+    reader, faults = _opened(reader, check), list[str]()
     try:
         for frame, file in reader.frames(video):
             if isinstance(frame, bytes):

@@ -6,6 +6,7 @@ data/inputs/sources/<name>.json, on which download depends.
 """
 
 from pathlib import Path
+from typing import TypeVar
 
 from losh.core.params import FolderParams, PairsParams, PublishedParams
 from losh.core.reuse.digests import files_below, remembered
@@ -29,13 +30,14 @@ Version = dict[str, str]
 """Digests: `given`, of the user's files or archives; `unpacked`, of what came out of those. What
 does not exist is left out."""
 WithFiles = FolderParams | PairsParams | PublishedParams
+_Own = TypeVar("_Own", bound=FolderParams | PublishedParams)
 
 
 def files_of(
-    name: str, params: PublishedParams | PairsParams, sources: Path = SOURCES
-) -> tuple[str, PublishedParams]:
-    """Return the published dataset whose files a dataset reads: pairs share their clips'."""
-    if isinstance(params, PublishedParams):
+    name: str, params: _Own | PairsParams, sources: Path = SOURCES
+) -> tuple[str, _Own | PublishedParams]:
+    """Return the dataset whose files a dataset reads: itself, but pairs share their clips'."""
+    if not isinstance(params, PairsParams):
         return name, params
     kind = "jhmdb_sentences"
     if params.source or given_source(name, None, sources):
@@ -46,8 +48,7 @@ def files_of(
 def version_of(name: str, params: WithFiles, sources: Path = SOURCES) -> Version:
     """Digest the names and contents of a dataset's files; other files beside them do not count."""
     try:
-        if not isinstance(params, FolderParams):
-            name, params = files_of(name, params, sources)
+        name, params = files_of(name, params, sources)
         source = given_source(name, params.source, sources)
     except UserError:  # download names the place
         return {}
@@ -85,8 +86,7 @@ def _given_files(found: Discovery) -> list[tuple[str, str]]:
 def place_of(name: str, params: WithFiles) -> Path | None:
     """Return the folder or archive that the user gave for a dataset; None if there is none."""
     try:
-        if not isinstance(params, FolderParams):
-            name, params = files_of(name, params)
+        name, params = files_of(name, params)
         return given_source(name, params.source)
     except UserError:  # download names the place
         return None
@@ -98,16 +98,9 @@ def survey_of(name: str, params: WithFiles) -> Discovery | None:
     Raises:
         UserError: as `given_source`.
     """
-    if not isinstance(params, FolderParams):
-        name, params = files_of(name, params)
+    name, params = files_of(name, params)
     source = given_source(name, params.source)
     return discover(source, params.kind) if source else None
-
-
-def lacking_parts(name: str, params: WithFiles) -> list[str]:
-    """Return the missing or empty parts without which download refuses a source that exists."""
-    found = place_of(name, params) and survey_of(name, params)
-    return found.missing() if found and found.is_known else []
 
 
 def can_be_fetched(name: str, params: WithFiles) -> bool:

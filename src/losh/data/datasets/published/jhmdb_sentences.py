@@ -162,7 +162,7 @@ class Reader(DatasetReader):
 
     def choose(self, params: "PublishedParams") -> dict[str, Any]:
         """Return the record: the scored frames, and for a training the split and its frames."""
-        record = super().choose(params)
+        record = self.choose_frames(params.seed, params.require_sample_list)
         if params.split == "published":
             return record
         frames = {}

@@ -131,9 +131,7 @@ class Reader(MetaExpressionsReader):
         """
         size = image_size(video.frame_files[frame])
         sentences = self.tables[video.split][video.video]["expressions"].values()
-        ids = sorted(
-            {str(number) for sentence in sentences for number in sentence["anno_id"]}, key=int
-        )
+        ids = _members([number for sentence in sentences for number in sentence["anno_id"]])
         objects = {number: self._mask(video, number, frame, size) for number in ids}
         unions = {
             name: np.logical_or.reduce([objects[member] for member in members])

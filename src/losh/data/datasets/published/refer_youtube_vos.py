@@ -82,10 +82,8 @@ class Reader(MetaExpressionsReader):
         if "test_text" in self.parts:
             hidden = read_videos(self.parts["test_text"], _has_object)
             return {video: entry for video, entry in table.items() if video not in hidden}
-        folder, count = (
-            self.root / self.layout.parts["valid_frames"][0],
-            self.counts["valid videos"],
-        )
+        folder = self.root / self.layout.parts["valid_frames"][0]
+        count = self.counts["valid videos"]
         existing = set(names_in(folder)) & table.keys()
         if len(existing) > count:
             raise UserError(
