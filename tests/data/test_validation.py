@@ -15,6 +15,7 @@ def held_out(splits, kind="folder", fraction=0.25, name="tiny", index=None, trai
     changes = {"train__validation_fraction": fraction, "train__datasets": [*trained]}
     params = check_params(tiny_raw(datasets, **changes))
     table = pd.DataFrame(splits.items(), columns=["video", "split"])
+    index = index or {"protocol": "a2d", "videos": {video: {} for video in splits}}
     return held_out_videos(name, table, params, index)
 
 
