@@ -170,7 +170,7 @@ class WindowAttention(nn.Module):
                 torch.cat([x, extra.expand(len(x), -1, -1, -1)], 2)
                 for x, extra in ((k, padded[1]), (v, padded[2]))
             )
-        x = F.scaled_dot_product_attention(q, k, v, attn_mask=bias[None].to(q.dtype))
+        x = _biased_attention(q, k, v, bias[None].to(q.dtype))
         return x.view(grid).permute(0, 1, 5, 2, 6, 3, 7, 4, 8).reshape(B, T, H, W, -1)
 
     def _bias(self, index: Tensor, padding: Tensor) -> Tensor:
@@ -185,6 +185,15 @@ class WindowAttention(nn.Module):
         unseen = total == 0
         padded = (total.masked_fill(unseen, 1).log() + largest).masked_fill(unseen, MASKED)
         return torch.cat([bias, padded[..., None]], -1)
+
+
+def _biased_attention(q: Tensor, k: Tensor, v: Tensor, bias: Tensor) -> Tensor:
+    """`scaled_dot_product_attention` with a finite bias."""
+    if not (bias.requires_grad and q.is_cpu and q.dtype == torch.float32):
+        return F.scaled_dot_product_attention(q, k, v, attn_mask=bias)
+    # PyTorch's own steps for a trained bias on a CPU, without its search for rows of only -inf.
+    root = q.shape[-1] ** -0.25
+    return ((q * root) @ (k.mT * root)).add_(bias).softmax(-1) @ v
 
 
 def _lookup(table: Tensor, index: Tensor) -> Tensor:
