@@ -12,7 +12,6 @@ import time
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
-from unittest.mock import patch
 
 import torch
 from torch import Tensor
@@ -63,7 +62,7 @@ def check_gpus() -> Iterator[Row]:
     with (
         tempfile.TemporaryDirectory() as folder,
         contextlib.chdir(folder),
-        patch.dict(os.environ, LOSH_CLUSTER=""),
+        _variables(LOSH_CLUSTER=""),
     ):
         differences = []
         with contextlib.redirect_stdout(io.StringIO()):
@@ -74,7 +73,7 @@ def check_gpus() -> Iterator[Row]:
             describe_train_data([NAME], DATA / "train_data.json", DATA)
         yield f"flow {gpus[0].type}", f"{seconds:.1f} s"
 
-        with patch.dict(os.environ, LOSH_DEVICE="cpu"):
+        with _variables(LOSH_DEVICE="cpu"):
             cpu_loss, seconds = _train(params, Path("cpu"), 1)
         yield "train cpu", f"float32, loss {cpu_loss:.3f}, {seconds:.1f} s"
         precisions = {"": "auto"}
@@ -104,6 +103,18 @@ def check_gpus() -> Iterator[Row]:
     yield "result", "GPU and CPU agree"
 
 
+@contextlib.contextmanager
+def _variables(**values: str) -> Iterator[None]:
+    """Set environment variables for a block; afterwards all are as they were before it."""
+    before = dict(os.environ)
+    os.environ.update(values)
+    try:
+        yield
+    finally:
+        os.environ.clear()
+        os.environ.update(before)
+
+
 def _prepare(batch_size: int) -> Params:
     """Make the clips of a few steps; return the default parameters, cut down to them."""
     raw = read_yaml(ROOT / "recipes" / f"{TEMPLATE}.yaml")
@@ -122,7 +133,7 @@ def _prepare(batch_size: int) -> Params:
 def _train(params: Params, out: Path, processes: int) -> tuple[float, float]:
     """Return the loss of the last epoch, and the seconds from the start of the processes."""
     start = time.monotonic()
-    with patch.dict(os.environ):  # `launch` sets some
+    with _variables():  # `launch` sets some
         launch(partial(_train_quietly, params, out), processes)
     summary = read_json(out / "train.json", "losh doctor --gpu")
     return summary["loss"]["total"], time.monotonic() - start
