@@ -43,7 +43,7 @@ class Control:
     title: str
     """Says how the control was trained."""
     rows: dict[str, tuple[float, float]]
-    """A kind of sentences -> the control's mean score, and this run's."""
+    """A kind of sentences -> the control's mean score, and this run's; all sentences first."""
     caveat: str
     """Why the two are not of the same data; empty if they are."""
 
