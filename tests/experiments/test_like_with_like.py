@@ -19,7 +19,7 @@ from losh.experiments.ablation.rows import SEED, plan
 from losh.experiments.ablation.show import show
 from losh.experiments.compare import compare
 from losh.experiments.runs import Experiment
-from losh.report.dataset import Workspace, dataset_section
+from losh.report.dataset import DatasetSection
 from losh.report.page import write_report
 
 SAMPLES, TRAINING = "the scored samples differ", "the training data differ"
@@ -72,7 +72,7 @@ def test_the_report_marks_the_differences_of_other_data(change, caveats, tmp_pat
         assert ("beyond" in row) == (caveat != SAMPLES)
     assert ("zz, against" in below) == bool(change)
     paired = dict.fromkeys(["test.mean_iou", "valid.mean_iou"], (0.1, 0.3))
-    section = dataset_section("folder", Workspace(root), {}, paired=paired)
+    section = DatasetSection("folder", root, {}, paired=paired)
     assert [row.paired is None for row in section.rows] == [one == SAMPLES for one in caveats]
 
 

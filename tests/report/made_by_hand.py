@@ -13,7 +13,6 @@ from fixtures.tiny_training import TINY_SHAPES, tiny_raw
 
 from losh.core.configuration import check_params
 from losh.core.params import Params
-from losh.report.dataset import Workspace
 from losh.report.page import write_report
 
 NASTY = 'a <b>man</b> & his "dog" that isn\'t </table> {{ red }}'
@@ -137,7 +136,7 @@ def add_training(root: Path) -> None:
 
 
 def page_of(root: Path, params: Params) -> str:
-    write_report(params, root / "metrics/report/index.html", Workspace(root))
+    write_report(params, root / "metrics/report/index.html", root)
     return (root / "metrics/report/index.html").read_text(encoding="utf-8")
 
 

@@ -21,7 +21,7 @@ from report.made_by_hand import (
 )
 
 from losh.core.configuration import load_params
-from losh.report.dataset import Case, Workspace
+from losh.report.dataset import Case
 from losh.report.page import write_report
 from losh.report.scores import numbers
 
@@ -132,7 +132,7 @@ def test_two_runs_stand_side_by_side_and_only_a_pair_gets_wide_pictures(tmp_path
     about = {"name": "v/0/00001", "text": "a man"}
     tiles = [{"label": "truth"}], [{"name": "other", "label": "the other sentence"}]
     cases = [Case(about, [(tile, "data:,") for tile in some]) for some in tiles]
-    write_report(params, out, Workspace(tmp_path), side_by_side={"moving_shapes": cases})
+    write_report(params, out, tmp_path, side_by_side={"moving_shapes": cases})
     assert re.findall(r'class="(strip both.*?)"', out.read_text()) == [
         "strip both",
         "strip both pair",

@@ -12,7 +12,7 @@ from losh.core.runtime.git import text_at
 from losh.evaluate.main_scores import BRIEF, GIVEN, SUBMISSION, main_keys, marks_of, parts_of
 from losh.networks.losh.header import config_of
 from losh.report.control import EFFECTS, Control, recorded_control
-from losh.report.dataset import Workspace
+from losh.report.dataset import read_training
 from losh.report.provenance import Provenance
 from losh.report.scores import (
     KINDS,
@@ -65,7 +65,7 @@ def print_summary(brief: bool = False) -> None:
     params = load_params()
     model = params.zero_shot_model or _network_name(params)
     effects, text = text_at(None, EFFECTS), Path("params.yaml").read_text(encoding="utf-8")
-    training, provenance = Workspace().training(), Provenance()
+    training, provenance = read_training(), Provenance()
     recorded, start = recorded_scores(), params.fallback_model or START
     for dataset, scores in recorded.items():
         if not scores["samples"] and SUBMISSION in scores:

@@ -19,8 +19,8 @@ from losh.experiments.runs import cached_output, sample_table
 from losh.experiments.side_by_side import SideBySide
 from losh.report.dataset import Case
 from losh.report.earlier import ComparedRun
-from losh.report.page import HERE, LISTS, PAGE, evaluated_datasets, write_report
-from losh.report.provenance import Provenance
+from losh.report.page import LISTS, PAGE, evaluated_datasets, write_report
+from losh.report.provenance import Provenance, scores_file
 from losh.report.scores import Intervals
 
 
@@ -90,7 +90,7 @@ def paired_with(chosen: ComparedRun, dataset: str) -> Intervals:
     ours, theirs = sample_table(dataset, "workspace"), sample_table(dataset, chosen.commit)
     if ours is None or theirs is None:
         return {}
-    scores = read_json(HERE.scores_of(dataset), f"dvc repro evaluate@{dataset}")
+    scores = read_json(Path(scores_file(dataset)), f"dvc repro evaluate@{dataset}")
     return paired_intervals(ours, theirs, flat(scores))
 
 
@@ -101,11 +101,11 @@ def _side_by_side(
     cases, unknown, example = {}, list(show), ""
     provenances = Provenance(), Provenance(chosen.commit)
     for dataset in datasets:
-        path = HERE.data / "evaluate" / dataset / MASKS_ZIP
+        path = Path("data/evaluate") / dataset / MASKS_ZIP
         if not path.is_file() or any(one.outdated(dataset) for one in provenances):
             continue
         ours, theirs = sample_table(dataset, "workspace"), sample_table(dataset, chosen.commit)
-        masks, frames = cached_output(path, chosen.commit), HERE.data / "frames" / dataset
+        masks, frames = cached_output(path, chosen.commit), Path("data/frames") / dataset
         if ours is None or theirs is None or masks is None or not (show or frames.is_dir()):
             continue
         both = SideBySide(FrameStore(frames), ours, theirs)

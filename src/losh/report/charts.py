@@ -109,32 +109,22 @@ def bar_chart(bars: Points, width: float, title: str, x_label: str) -> Markup:
         return _inline(figure, title)
 
 
-def interval_chart(
-    rows: list[ScoreRow], predictors: list[str], title: str, earlier_label: str
-) -> Markup:
+def interval_chart(rows: list[ScoreRow], predictors: list[str], earlier_label: str) -> Markup:
     """Draw a line of dots per row: this run's value and interval, the earlier one, predictors'.
 
     Args:
         rows: of the table.
         predictors: names of those whose values are in the rows.
-        title: of the chart.
         earlier_label: heading of the earlier run.
     """
     with matplotlib.rc_context(STYLE):
         measure = "J&F" if rows[0].key.endswith("j_and_f") else "mean IoU"
+        title = f"{measure[0].upper()}{measure[1:]}, 95 % intervals"
         figure, axis = _axis((WIDTH_OF_KINDS, 1.4 + 0.3 * len(rows)), title, measure)
         for i, name in enumerate(predictors):
-            marker = MARKERS[i % len(MARKERS)]
-            points = [
-                (row.trivial[i], y) for y, row in enumerate(rows) if row.trivial[i] is not None
-            ]
-            axis.plot(
-                *zip(*points, strict=True),
-                marker,
-                color=GREY,
-                markersize=4,
-                label=name.replace("_", " "),
-            )
+            points = [(x, y) for y, row in enumerate(rows) if (x := row.trivial[i]) is not None]
+            style = {"color": GREY, "markersize": 4, "label": name.replace("_", " ")}
+            axis.plot(*zip(*points, strict=True), MARKERS[i % len(MARKERS)], **style)
         earlier = [(row.earlier, y) for y, row in enumerate(rows) if row.earlier is not None]
         if earlier:
             style = {"color": BLUE, "markerfacecolor": "none", "label": earlier_label}

@@ -1,6 +1,6 @@
 """What the page says of one dataset, read from what its stages wrote."""
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from itertools import chain, groupby
 from pathlib import Path
 from typing import Any
@@ -12,25 +12,23 @@ from losh.core.params.no_effect import unread_keys, unread_notes
 from losh.core.runtime.files import read_json
 from losh.core.runtime.spreadsheets import read_cells
 from losh.evaluate.bootstrap import has_few_clips, read_table
-from losh.evaluate.main_scores import GIVEN, SUBSET, main_keys, marks_of
-from losh.report.by_video import VideoTable, video_table
+from losh.evaluate.main_scores import GIVEN, main_keys, marks_of
+from losh.report.by_video import video_table
 from losh.report.charts import interval_chart, jpeg_uri, time_chart
 from losh.report.comparability import OTHER_SAMPLES, RunData
-from losh.report.earlier import ComparedRun, Earlier, chosen_scores, earlier_scores
+from losh.report.earlier import ComparedRun, earlier_scores, scores_at
 from losh.report.precision import overlap_charts
-from losh.report.provenance import Provenance
+from losh.report.provenance import Provenance, scores_file
 from losh.report.scores import (
     KINDS,
     ORACLE,
     UNTRAINED,
     Intervals,
     ScoreRow,
-    SubjectTable,
     changed_params,
     intervals_of,
     kind_predictors,
     kind_rows,
-    kind_score,
     numbers,
     score_rows,
     splits_of,
@@ -45,25 +43,6 @@ EXAMPLES = 2
 """Short texts shown of each step of the rule."""
 STEPS = 12
 """Steps shown, the most frequent ones."""
-
-
-@dataclass(frozen=True)
-class Workspace:
-    """Where the workflow runs, and where its stages write."""
-
-    root: Path = Path()
-    data: Path = Path("data")
-    metrics: Path = Path("metrics")
-    """Both relative to `root`."""
-
-    def scores_of(self, name: str) -> Path:
-        """metrics/eval/D.json, relative to `root`."""
-        return self.metrics / "eval" / f"{name}.json"
-
-    def training(self) -> dict[str, Any]:
-        """Read metrics/train.json; empty where there is none."""
-        path = self.root / self.metrics / "train.json"
-        return read_json(path, "dvc repro train") if path.is_file() else {}
 
 
 @dataclass(frozen=True)
@@ -108,54 +87,84 @@ class StepExamples:
     """(long, short)."""
 
 
-@dataclass(frozen=True)
 class DatasetSection:
-    """One dataset's part of the page; what is missing is empty."""
+    """An evaluated dataset's part of the page; what is missing is empty.
 
-    name: str
-    samples: int
-    skipped: int
-    rows: list[ScoreRow]
-    predictors: list[str]
-    """Trivial predictors in `rows`."""
-    kinds: list[ScoreRow]
-    kind_predictors: list[str]
-    charts: list[Markup]
-    kinds_chart: Markup
-    cases: dict[str, list[Case]]
-    """best, median, worst, and the worst of each outcome -> their strips."""
-    steps: list[StepExamples]
-    earlier: Earlier | None
-    changed: list[tuple[str, str, str]]
-    """Parameters that differ from those of `earlier`: key, before, now."""
-    unlike: dict[str, str] = field(default_factory=dict)
-    """How the data of `earlier` differ (`RunData.unlike`)."""
-    splits: list[str] = field(default_factory=list)
-    """Those that are scored separately."""
-    few_clips: list[str] = field(default_factory=list)
-    """The splits with too few clips for an interval; "" stands for all samples."""
-    untrained: dict[str, float] = field(default_factory=dict)
-    """Scores of the model that training started from, by the keys of `rows`."""
-    subjects: SubjectTable | None = None
-    subject_cases: list[Case] = field(default_factory=list)
-    """A strip per subject, of losh_sam2 and of the trained model."""
-    outdated: str = ""
-    """Whose scores are those of an earlier run, and why: then nothing is compared."""
-    confounders: list[str] = field(default_factory=list)
-    """Changed keys that no stage reads, and the start that `earlier` dropped."""
-    subset: str = ""
-    """What was left out, as by a trial or for missing videos."""
-    marks: list[str] = field(default_factory=list)
-    """`marks_of` its scores."""
-    given: str = ""
-    """The folder or zip of the masks that were scored in place of a model's."""
-    changed_code: list[str] = field(default_factory=list)
-    """Source files that differ from those of `earlier`."""
-    upper_bounds: dict[str, float] = field(default_factory=dict)
-    """Heading of a kind of sample -> the oracle's mean IoU."""
-    repeated: Earlier | None = None
-    """The committed run, if it has this run's inputs."""
-    videos: VideoTable | None = None
+    Args:
+        root: the folder in which the workflow runs.
+        params: params.yaml as it is now.
+        chosen: what the run is compared with; None: the newest earlier scores.
+        paired: intervals of the differences to the scores of `chosen`.
+
+    Attributes:
+        outdated: whose scores are those of an earlier run, and why. Then nothing is compared.
+        repeated: the committed run, if it has this run's inputs. It is then not `earlier`.
+        changed: the parameters that differ from those of `earlier`: key, before, now.
+        changed_code: the source files that do.
+        confounders: changed keys that no stage reads, and the start that `earlier` dropped.
+        unlike: how the data of `earlier` differ (`RunData.unlike`).
+        upper_bounds: heading of a kind of sample -> the oracle's mean IoU.
+        splits: those that are scored separately.
+        given: the folder or zip of the masks that were scored in place of a model's.
+        untrained: scores of the model that training started from, by the keys of `rows`.
+        predictors: the trivial ones in `rows`.
+        few_clips: the splits with too few clips for an interval; "" stands for all samples.
+        cases: best, median, worst, and the worst of each outcome -> their strips.
+        subject_cases: a strip per subject, of losh_sam2 and of the trained model.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        root: Path,
+        params: dict[str, Any],
+        chosen: ComparedRun | None = None,
+        paired: Intervals | None = None,
+    ) -> None:
+        command, evaluated = f"dvc repro evaluate@{name}", root / "data/evaluate" / name
+        scores = read_json(root / scores_file(name), command)
+        self.name, self.outdated = name, _outdated(name, root, chosen)
+        if self.outdated:
+            found = None
+        elif chosen:
+            found = scores_at(chosen.commit, name, root, chosen)
+        else:
+            found = earlier_scores(name, scores, root)
+        self.repeated = found if found and found.is_repeated else None
+        earlier = None if self.repeated else found
+        before, label = (earlier.scores, earlier.label) if earlier else ({}, "")
+        self.earlier, self.changed_code = earlier, earlier.changed_code(root) if earlier else []
+        self.changed = changed_params(earlier.params, params) if earlier and earlier.params else []
+        self.confounders = unread_notes([key for key, _, _ in self.changed], unread_keys(params))
+        training = earlier.training if earlier else {}
+        self.confounders += [f"the {label} run was {note}" for note in training_notes(training)]
+        self.confounders += [f"the {label} scores {mark}" for mark in marks_of(before)]
+        data, other = RunData.of(scores, read_training(root)), RunData.of(before, training)
+        self.unlike = data.unlike(other)
+
+        self.upper_bounds, self.splits = _take_oracle(scores), list(splits_of(scores))
+        self.samples, self.skipped = scores["samples"], scores["skipped"]
+        self.marks, self.given = marks_of(scores), scores.get(GIVEN, "")
+        self.untrained = numbers(scores.get(UNTRAINED, {}))
+        intervals = intervals_of(scores)
+        if (evaluated / "intervals.json").is_file():
+            bounds = read_json(evaluated / "intervals.json", command)
+            intervals |= {key: (pair["low"], pair["high"]) for key, pair in bounds.items()}
+        self.rows = _with_caveats(score_rows(scores, before, intervals, paired or {}), data, other)
+        self.kinds = _with_caveats(kind_rows(scores, before, intervals, paired or {}), data, other)
+        self.predictors = list(trivial_scores(scores))
+        self.kind_predictors = kind_predictors(scores)
+        self.kinds_chart = self.kinds and interval_chart(self.kinds, self.kind_predictors, label)
+
+        plots, table = root / "metrics/plots" / name, evaluated / "expressions.csv"
+        points = (read_points(plots / file) for file in ("precision.csv", "iou_histogram.csv"))
+        self.charts = overlap_charts(scores, earlier, *points)
+        samples = read_table(table) if table.is_file() else None
+        self.few_clips = [] if samples is None else _of_few_clips(samples, self.splits)
+        self.videos = None if samples is None else video_table(samples)
+        self.cases, self.subjects = read_cases(evaluated / "cases"), subject_table(evaluated)
+        self.subject_cases = [*chain(*read_cases(evaluated / "subjects").values())]
+        self.steps = read_examples(root / "data/short_text" / f"{name}.csv")
 
     @property
     def committed_headline(self) -> float | None:
@@ -224,82 +233,10 @@ class DatasetSection:
         )
 
 
-def dataset_section(
-    name: str,
-    places: Workspace,
-    params: dict[str, Any],
-    chosen: ComparedRun | None = None,
-    paired: Intervals | None = None,
-) -> DatasetSection:
-    """Read one dataset that was evaluated.
-
-    Args:
-        name: of the dataset.
-        places: of the artefacts.
-        params: params.yaml as it is now.
-        chosen: what the run is compared with; None: the newest earlier scores.
-        paired: intervals of the differences to the scores of `chosen`.
-    """
-    path, command = places.scores_of(name), f"dvc repro evaluate@{name}"
-    scores = read_json(places.root / path, command)
-    if outdated := _outdated(name, places.root, chosen):
-        earlier = None
-    elif chosen:
-        earlier = chosen_scores(path, chosen, places.root)
-    else:
-        earlier = earlier_scores(path, scores, places.root)
-    repeated, earlier = (earlier, None) if earlier and earlier.is_repeated else (None, earlier)
-    upper_bounds = _take_oracle(scores)
-    before, label = (earlier.scores, earlier.label) if earlier else ({}, "")
-    evaluated = places.root / places.data / "evaluate" / name
-    intervals = intervals_of(scores)
-    if (evaluated / "intervals.json").is_file():
-        bounds = read_json(evaluated / "intervals.json", command)
-        intervals |= {key: (pair["low"], pair["high"]) for key, pair in bounds.items()}
-    data = RunData.of(scores, places.training())
-    other = RunData.of(before, earlier.training if earlier else {})
-    kinds = _with_caveats(kind_rows(scores, before, intervals, paired or {}), data, other)
-    splits = list(splits_of(scores))
-    measure = "J&F" if kind_score(scores.get("kinds", {})) == "j_and_f" else "Mean IoU"
-    predictors, title = kind_predictors(scores), f"{measure}, 95 % intervals"
-    changed = changed_params(earlier.params, params) if earlier and earlier.params else []
-    confounders = unread_notes([key for key, _, _ in changed], unread_keys(params))
-    if earlier:
-        confounders += [f"the {label} run was {note}" for note in training_notes(earlier.training)]
-        confounders += [f"the {label} scores {mark}" for mark in marks_of(before)]
-    table, plots = evaluated / "expressions.csv", places.root / places.metrics / "plots" / name
-    samples = read_table(table) if table.is_file() else None
-    points = (read_points(plots / file) for file in ("precision.csv", "iou_histogram.csv"))
-    return DatasetSection(
-        name=name,
-        samples=scores["samples"],
-        skipped=scores["skipped"],
-        rows=_with_caveats(score_rows(scores, before, intervals, paired or {}), data, other),
-        predictors=list(trivial_scores(scores)),
-        kinds=kinds,
-        kind_predictors=predictors,
-        charts=overlap_charts(scores, earlier, *points),
-        kinds_chart=interval_chart(kinds, predictors, title, label) if kinds else Markup(),
-        cases=read_cases(evaluated / "cases"),
-        steps=read_examples(places.root / places.data / "short_text" / f"{name}.csv"),
-        earlier=earlier,
-        changed=changed,
-        unlike=data.unlike(other),
-        splits=splits,
-        few_clips=[] if samples is None else _of_few_clips(samples, splits),
-        subset=scores.get(SUBSET, ""),
-        untrained=numbers(scores.get(UNTRAINED, {})),
-        subjects=subject_table(evaluated),
-        subject_cases=[*chain(*read_cases(evaluated / "subjects").values())],
-        outdated=outdated,
-        confounders=confounders,
-        marks=marks_of(scores),
-        given=scores.get(GIVEN, ""),
-        changed_code=earlier.changed_code(places.root) if earlier else [],
-        upper_bounds=upper_bounds,
-        repeated=repeated,
-        videos=None if samples is None else video_table(samples),
-    )
+def read_training(root: Path = Path()) -> dict[str, Any]:
+    """Read a project's metrics/train.json; empty where there is none."""
+    path = root / "metrics/train.json"
+    return read_json(path, "dvc repro train") if path.is_file() else {}
 
 
 def _take_oracle(scores: dict[str, Any]) -> dict[str, float]:
@@ -348,13 +285,10 @@ def read_cases(folder: Path) -> dict[str, list[Case]]:
     """Read the strips that `evaluate` drew, by group; empty where it drew none."""
     if not (folder / "cases.json").is_file():
         return {}
-    cases = [
-        Case(
-            about,
-            [(tile, jpeg_uri((folder / tile["file"]).read_bytes())) for tile in about["tiles"]],
-        )
-        for about in read_json(folder / "cases.json", f"dvc repro evaluate@{folder.parent.name}")
-    ]
+    cases = []
+    for about in read_json(folder / "cases.json", f"dvc repro evaluate@{folder.parent.name}"):
+        tiles = [(x, jpeg_uri((folder / x["file"]).read_bytes())) for x in about["tiles"]]
+        cases.append(Case(about, tiles))
     by_group = groupby(cases, key=lambda case: case.about["group"])
     return {
         f"worst of the kind: {KINDS[group]}" if group in KINDS else group: list(members)

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.git import git
-from losh.report.provenance import Provenance, changed_code, values_at
+from losh.report.provenance import Provenance, changed_code, scores_file, values_at
 from losh.report.scores import changed_params
 
 LOOKED_AT = 50
@@ -60,46 +60,34 @@ class Earlier:
         return changed_code("HEAD" if is_same else self.commit, root=root)
 
 
-def earlier_scores(path: Path, now: dict[str, Any], root: Path = Path()) -> Earlier | None:
-    """Find the last committed run with scores in `path`.
+def earlier_scores(dataset: str, now: dict[str, Any], root: Path = Path()) -> Earlier | None:
+    """Find the last committed run with scores of a dataset.
 
     None outside git, and before the first commit of scores.
 
     Args:
-        path: relative to `root`.
         now: the scores of this run.
         root: the folder in which the workflow runs.
     """
-    files = path.as_posix(), "dvc.lock"
+    files = scores_file(dataset), "dvc.lock"
     commits = git(root, "rev-list", f"--max-count={LOOKED_AT}", "HEAD", "--", *files)
     for commit in (commits or "").split():
-        scores, then = values_at(commit, path.as_posix(), root), Provenance(commit, root)
-        if scores and not then.outdated(path.stem):
-            earlier = _earlier(commit, scores, path, root)
+        then = Provenance(commit, root)
+        if not then.outdated(dataset) and (earlier := scores_at(commit, dataset, root)):
             if changed_params(earlier.params, values_at(None, "params.yaml", root)):
                 return earlier
             is_repeated = then.stages and then.inputs() == Provenance(None, root).inputs()
-            return replace(earlier, is_repeated=bool(scores == now or is_repeated))
+            return replace(earlier, is_repeated=bool(earlier.scores == now or is_repeated))
     return None
 
 
-def chosen_scores(path: Path, chosen: ComparedRun, root: Path = Path()) -> Earlier | None:
-    """Return what a chosen commit holds in the file `path`; None where it holds no scores there.
-
-    Args:
-        path: relative to `root`.
-        chosen: by the user.
-        root: the folder in which the workflow runs.
-    """
-    scores = values_at(chosen.commit, path.as_posix(), root)
-    return _earlier(chosen.commit, scores, path, root, chosen) if scores else None
-
-
-def _earlier(
-    commit: str, scores: dict[str, Any], path: Path, root: Path, chosen: ComparedRun | None = None
-) -> Earlier:
+def scores_at(
+    commit: str, dataset: str, root: Path, chosen: ComparedRun | None = None
+) -> Earlier | None:
+    """Return what a commit holds of a dataset; None where it holds no scores."""
+    if not (scores := values_at(commit, scores_file(dataset), root)):
+        return None
     about = git(root, "show", "--no-patch", "--format=%h%n%cs%n%s", commit) or ""
     short, date, subject = about.split("\n")[:3]  # the last is empty of a commit without a message
-    params = values_at(commit, "params.yaml", root)
-    training = values_at(commit, path.parent.with_name("train.json").as_posix(), root)
+    params, training = (values_at(commit, x, root) for x in ("params.yaml", "metrics/train.json"))
     return Earlier(short, date, subject, scores, params, chosen, training)

@@ -1,9 +1,7 @@
 """Stage report: the page metrics/report/index.html, one file that opens anywhere."""
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import Any
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup
@@ -21,10 +19,11 @@ from losh.errors import UserError
 from losh.evaluate.bootstrap import FEWEST_CLIPS
 from losh.report.charts import Points, line_chart
 from losh.report.control import EFFECTS, Control, recorded_control
-from losh.report.dataset import Case, Workspace, dataset_section, read_points
+from losh.report.dataset import Case, DatasetSection, read_points, read_training
 from losh.report.earlier import ComparedRun
 from losh.report.estimate import print_estimate
 from losh.report.flow import flow_pictures
+from losh.report.provenance import scores_file
 from losh.report.scores import (
     Intervals,
     numbers,
@@ -42,30 +41,40 @@ LISTS = (
 PAGE = Path("metrics/report/index.html")
 """The output of the stage `report`."""
 TEMPLATES = Path(__file__).parent
-HERE = Workspace()
+_JINJA = Environment(
+    loader=FileSystemLoader(TEMPLATES),
+    autoescape=True,  # all but our own SVG and style, which are `Markup`
+    undefined=StrictUndefined,
+    trim_blocks=True,
+    lstrip_blocks=True,
+)
 
 
-@dataclass(frozen=True)
 class TrainingSection:
-    """What a training left; both empty where there was none."""
+    """What a training left in a project; a model may have been taken as it is, without curves.
 
-    summary: dict[str, float]
-    """metrics/train.json by dotted key."""
-    charts: list[Markup]
-    held_out: dict[str, dict[str, list[str]]] = field(default_factory=dict)
-    """Dataset -> split -> the videos held out for validation."""
-    skipped: str = ""
-    """`skipped_steps`."""
-    notes: Sequence[str] = ()
-    """`training_notes`."""
-    parameters: str = ""
-    """`parameter_count`."""
+    Attributes:
+        summary: metrics/train.json by dotted key.
+        held_out: dataset -> split -> the videos held out for validation.
+    """
+
+    def __init__(self, root: Path) -> None:
+        training, folder = read_training(root), root / "metrics/train"
+        self.summary, self.held_out = numbers(training), training.get("held_out", {})
+        self.skipped, self.notes = skipped_steps(training), training_notes(training)
+        self.parameters, self.charts = parameter_count(training), list[Markup]()
+        by_epoch, by_step = _curves(folder / "plots/metrics"), _curves(folder / BY_STEP)
+        # A single epoch gives no curve; its values are in the summary.
+        curves = {n: x for n, x in by_epoch.items() if len(x) > 1 or not by_step} | by_step
+        for title, names in curve_panels([dict.fromkeys(curves, 0.0)]).items():
+            lines = {name.split("/", 1)[1]: curves[name] for name in names}
+            self.charts.append(line_chart(lines, title, "step" if names[0] in by_step else "epoch"))
 
 
 def write_report(
     params: Params,
     out: Path,
-    places: Workspace = HERE,
+    root: Path = Path(),
     chosen: ComparedRun | None = None,
     paired: Mapping[str, Intervals] | None = None,
     side_by_side: Mapping[str, list[Case]] | None = None,
@@ -78,7 +87,7 @@ def write_report(
     Args:
         params: of this run.
         out: the page.
-        places: of the artefacts.
+        root: the folder in which the workflow runs.
         chosen: what the run is compared with; None: each dataset's newest earlier scores.
         paired: dataset -> intervals of the differences to the scores of `chosen`.
         side_by_side: dataset -> samples with the masks of this run and of `chosen`.
@@ -88,23 +97,23 @@ def write_report(
             have scores of their own.
     """
     # As the file has them, like those of the earlier commit: the schema would add its defaults.
-    text = (places.root / "params.yaml").read_text(encoding="utf-8")
+    text = (root / "params.yaml").read_text(encoding="utf-8")
     raw = parse_yaml(text)
-    done = evaluated_datasets(params, places)
-    sections = [
-        dataset_section(name, places, raw, chosen, (paired or {}).get(name)) for name in done
-    ]
+    done = evaluated_datasets(params, root)
+    sections = [DatasetSection(name, root, raw, chosen, (paired or {}).get(name)) for name in done]
     if chosen and not any(section.earlier for section in sections):
         if outdated := next(filter(None, (section.outdated for section in sections)), ""):
             raise UserError(outdated)
-        files = ", ".join(places.scores_of(name).as_posix() for name in done)
+        files = ", ".join(map(scores_file, done))
         raise UserError(f"{chosen.name} has no scores to compare with: no {files}", LISTS)
     comparisons = {
         section.earlier.commit: section for section in reversed(sections) if section.earlier
     }
-    of_data = _data_metrics(places.root / places.metrics / DATA_METRICS.name, params.datasets)
+    of_data = _data_metrics(root / DATA_METRICS, params.datasets)
     weak_flow = (flow_warning(name, one) for kind, name, one in of_data if kind == "flow")
-    page = render(
+    page = _JINJA.get_template("page.html.j2").render(
+        style=Markup((TEMPLATES / "page.css").read_text(encoding="utf-8")),
+        fewest_clips=FEWEST_CLIPS,
         title=", ".join(done),
         datasets=sections,
         comparisons=list(comparisons.values())[::-1],
@@ -112,18 +121,14 @@ def write_report(
         side_by_side=side_by_side or {},
         given=next(filter(None, (section.given for section in sections)), ""),
         waiting=[name for name in params.datasets if name not in done],
-        training=training_section(places.root / places.metrics),
+        training=TrainingSection(root),
         risks=[*risk_notes(params), *filter(None, weak_flow)],
         of_data=of_data,
-        controls=_controls(text, [one.name for one in sections if not one.outdated], places),
+        controls=_controls(text, [one.name for one in sections if not one.outdated], root),
         base=params.model.base,
         subject=_subject(params),
         fallback=params.fallback_model,
-        flow=[
-            x
-            for name in params.flow_datasets[:1]
-            for x in flow_pictures(places.root / places.data, name)
-        ],
+        flow=[x for name in params.flow_datasets[:1] for x in flow_pictures(root / "data", name)],
         rule=params.evaluate.rule,
         checkpoint=None if params.train.epochs else params.train.start.name,
     )
@@ -131,10 +136,10 @@ def write_report(
         part.write_text(page, encoding="utf-8")
 
 
-def _controls(params: str, names: list[str], places: Workspace) -> dict[str, Control]:
+def _controls(params: str, names: list[str], root: Path) -> dict[str, Control]:
     """Return the committed control of each dataset that has one for these parameters."""
-    effects, training = text_at("HEAD", EFFECTS, places.root), places.training()
-    scores = {name: read_json(places.root / places.scores_of(name), "dvc repro") for name in names}
+    effects, training = text_at("HEAD", EFFECTS, root), read_training(root)
+    scores = {name: read_json(root / scores_file(name), "dvc repro") for name in names}
     found = {
         name: recorded_control(effects, params, name, scores[name], training) for name in names
     }
@@ -184,52 +189,19 @@ def write_stage_page(params: Params) -> None:
         print(f"{name:32}{record.seconds:>10.1f} s{record.memory_mb:>8} MB{where}")
 
 
-def evaluated_datasets(params: Params, places: Workspace = HERE) -> list[str]:
+def evaluated_datasets(params: Params, root: Path = Path()) -> list[str]:
     """Return the datasets of params.yaml that have scores.
 
     Raises:
         UserError: there are none.
     """
-    done = [name for name in params.datasets if (places.root / places.scores_of(name)).is_file()]
+    done = [name for name in params.datasets if (root / scores_file(name)).is_file()]
     if not done:
         raise UserError("no dataset has been evaluated", "Run `dvc repro`")
     return done
-
-
-def training_section(metrics: Path) -> TrainingSection:
-    """Read the folder metrics/: a model may have been taken as it is, without curves."""
-    path = metrics / "train.json"
-    summary = read_json(path, "dvc repro train") if path.is_file() else {}
-    by_epoch, by_step = (_curves(metrics / "train" / name) for name in ("plots/metrics", BY_STEP))
-    # A single epoch gives no curve; its values are in the summary.
-    curves = {n: x for n, x in by_epoch.items() if len(x) > 1 or not by_step} | by_step
-    charts = []
-    for title, names in curve_panels([dict.fromkeys(curves, 0.0)]).items():
-        lines = {name.split("/", 1)[1]: curves[name] for name in names}
-        charts.append(line_chart(lines, title, "step" if names[0] in by_step else "epoch"))
-    held_out, skipped = summary.get("held_out", {}), skipped_steps(summary)
-    notes, parameters = training_notes(summary), parameter_count(summary)
-    return TrainingSection(numbers(summary), charts, held_out, skipped, notes, parameters)
 
 
 def _curves(folder: Path) -> dict[str, Points]:
     """Read the curves below a folder that have points, by their paths without suffix."""
     files = {str(file.relative_to(folder).with_suffix("")): file for file in folder.rglob("*.tsv")}
     return {name: points for name, file in files.items() if (points := read_points(file, "\t"))}
-
-
-_JINJA = Environment(
-    loader=FileSystemLoader(TEMPLATES),
-    autoescape=True,
-    undefined=StrictUndefined,
-    trim_blocks=True,
-    lstrip_blocks=True,
-)
-
-
-def render(**content: Any) -> str:
-    """Fill the template; everything but our own SVG and style is escaped."""
-    style = Markup((TEMPLATES / "page.css").read_text(encoding="utf-8"))
-    return _JINJA.get_template("page.html.j2").render(
-        style=style, fewest_clips=FEWEST_CLIPS, **content
-    )

@@ -44,7 +44,7 @@ class Provenance:
 
         Also "" where DVC has recorded neither a training nor these scores.
         """
-        stage, path = f"evaluate@{dataset}", _scores_of(dataset)
+        stage, path = f"evaluate@{dataset}", scores_file(dataset)
         if stage not in self.stages:
             return f"{stage} has not run" if "train" in self.stages else ""
         scores = (text_at(self.commit, path, self.root) or "").encode()
@@ -58,7 +58,7 @@ class Provenance:
 
     def result(self, dataset: str) -> tuple[str, str] | None:
         """Return the digests of the model and of a dataset's scores; None if one is unknown."""
-        model, scores = self._digest(MODEL), self._digest(_scores_of(dataset))
+        model, scores = self._digest(MODEL), self._digest(scores_file(dataset))
         return (model, scores) if model and scores else None
 
     def inputs(self) -> dict[str, Any]:
@@ -140,5 +140,6 @@ def changed_code(start: str, commit: str | None = None, root: Path = Path()) -> 
     return sorted({name.removeprefix("src/losh/") for name in names if name})
 
 
-def _scores_of(dataset: str) -> str:
+def scores_file(dataset: str) -> str:
+    """Return the path of a dataset's scores in the project."""
     return f"metrics/eval/{dataset}.json"

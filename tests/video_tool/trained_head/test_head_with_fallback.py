@@ -30,7 +30,7 @@ from losh.data.clips.dataset import ClipDataset
 from losh.errors import UserError
 from losh.networks.losh.structures import Targets
 from losh.networks.pretrained.frozen.vision import FrameEncoders
-from losh.report.dataset import Workspace, dataset_section
+from losh.report.dataset import DatasetSection
 from losh.train.inputs import load_train_samples
 from losh.video_tool.candidates.candidate import Candidate, Ranking
 from losh.video_tool.predict.predict import Session
@@ -236,7 +236,7 @@ def test_summary_and_report_say_where_training_helped(study, capsys):
     said = capsys.readouterr().out
     assert "test, losh_sam2" in said and "before training" not in said
     assert "Training did not help for disc: losh_sam2 answers" in said
-    section = dataset_section(NAME, Workspace(study[0]), {})
+    section = DatasetSection(NAME, study[0], {})
     assert [row[-1] for row in section.subjects.rows] == ["losh_sam2", "head"]
     assert [row[-2] for row in section.subjects.rows] == ["1 + 1"] * 2
     assert [len(case.tiles) for case in section.subject_cases] == [3, 3]
