@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from losh.core.media.masks import checked_code, decode
+from losh.core.media.masks import mask_of_code
 from losh.core.runtime.user_files import read_limited_json
 from losh.errors import UserError
 
@@ -56,7 +56,7 @@ def decode_run_lengths(code: Any, size: tuple[int, int], name: str) -> np.ndarra
                 f"{size[1]} x {size[0]}",
                 "Save the masks at the annotation's size",
             )
-        return decode(checked_code({"size": [*map(int, size)], "counts": counts}))
+        return mask_of_code({"size": [*map(int, size)], "counts": counts})
     except (ValueError, TypeError, KeyError):
         raise UserError(
             f"{name} has run lengths that do not fill its frame", "Encode it with pycocotools"

@@ -69,7 +69,7 @@ def test_chunks_hold_each_frame_once_and_are_even(frames, size):
 def test_directions_have_their_colours():
     flow = np.zeros((2, 1, 5), np.float32)
     flow[0, 0, 0], flow[1, 0, 1], flow[0, 0, 2], flow[0, 0, 4] = 4, 4, -4, np.nan
-    right, down, left, still, broken = flow_to_rgb(flow, longest=4)[0].tolist()
+    right, down, left, still, broken = flow_to_rgb(flow)[0].tolist()
     assert right == [255, 0, 0] and left == [0, 255, 255]
     assert down[1] == 255 and down[2] == 0
     assert still == [255, 255, 255] and broken == [0, 0, 0]

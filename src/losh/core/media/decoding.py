@@ -138,24 +138,19 @@ def shown_stream(container: av.container.InputContainer) -> av.VideoStream | Non
     return next(iter(video_streams(container)), None)
 
 
-def is_hdr(path: Path) -> bool:
-    """Whether a file's video is HDR."""
-    with open_media(path) as container:
-        stream = shown_stream(container)
-        return stream is not None and stream.codec_context.color_trc in HDR
-
-
 def video_notes(path: Path) -> list[str]:
     """Return how a video is read otherwise than players show it: its streams, its first frame.
 
     Each note is a line that goes after the file's name.
     """
-    notes = [HDR_NOTE] if is_hdr(path) else []
+    notes: list[str] = []
     # Damage is reported where all frames are read.
-    with suppress(av.error.FFmpegError), open_media(path) as container:
+    with open_media(path) as container, suppress(av.error.FFmpegError):
         stream = shown_stream(container)
         if stream is None:
             return notes
+        if stream.codec_context.color_trc in HDR:
+            notes.append(HDR_NOTE)
         if (videos := len(video_streams(container))) > 1:
             size = f"{stream.width} x {stream.height}"
             notes.append(f"holds {videos} videos: the one that players show is read, of {size}")

@@ -82,14 +82,13 @@ def caption(frame: np.ndarray, text: str) -> np.ndarray:
     return strip
 
 
-def flow_to_rgb(flow: np.ndarray, longest: float | None = None) -> np.ndarray:
-    """Draw a flow field: direction as hue, length as saturation.
+def flow_to_rgb(flow: np.ndarray) -> np.ndarray:
+    """Draw a flow field: direction as hue, length as saturation, full from its 99th percentile.
 
     Right is red, down yellow-green, left cyan, up violet; no motion is white.
 
     Args:
         flow: float [2, h, w], u right and v down.
-        longest: the length, in the field's unit, of full colour; None: the field's 99th percentile.
 
     Returns:
         uint8 [h, w, 3] RGB; black where the field is not finite.
@@ -97,7 +96,7 @@ def flow_to_rgb(flow: np.ndarray, longest: float | None = None) -> np.ndarray:
     finite = np.isfinite(flow).all(axis=0)
     u, v = np.where(finite, flow, 0).astype(np.float32)
     length = np.hypot(u, v)
-    scale = longest if longest is not None else float(np.percentile(length, 99))
+    scale = float(np.percentile(length, 99))
     hue = np.degrees(np.arctan2(v, u)) % 360
     saturation = np.clip(length / max(scale, 1e-6), 0, 1)
     picture = cv2.cvtColor(

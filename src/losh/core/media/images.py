@@ -53,19 +53,14 @@ def open_image(
             io.BytesIO(source) if isinstance(source, bytes) else source, "r", formats
         )
     except Image.DecompressionBombError:
-        raise _too_large(name) from None
+        what = f"{name} is above the limit of {MAX_PIXELS // 10**6} megapixels"
+        raise UserError(what, "Shrink it first") from None
     try:
         check_pixels(name, image.height, image.width)  # a program may lift Pillow's limit
     except UserError:
         image.close()
         raise
     return image
-
-
-def _too_large(name: object) -> UserError:
-    return UserError(
-        f"{name} is above the limit of {MAX_PIXELS // 10**6} megapixels", "Shrink it first"
-    )
 
 
 def decode_image(data: bytes, name: str, advice: str = FETCH_AGAIN) -> np.ndarray:

@@ -77,7 +77,8 @@ def size_fault(height: int, width: int) -> str:
     return f"is {width} x {height} pixels; the limit is {limit}"
 
 
-def _size_of_code(code: Any) -> list[int]:
+def _checked_runs(code: Any) -> list[int]:
+    """Return a code's runs. With faulty ones, pycocotools corrupts memory or returns garbage."""
     size = code.get("size") if isinstance(code, dict) else None
     if not (
         isinstance(size, list)
@@ -88,22 +89,13 @@ def _size_of_code(code: Any) -> list[int]:
         raise ValueError('is not {"size": [H, W], "counts": ...} of COCO')
     if fault := size_fault(*size):
         raise ValueError(fault)
-    counts = code["counts"]
-    if isinstance(counts, list) and not all(
-        type(n) in (int, float) and n >= 0 and n % 1 == 0 for n in counts
-    ):
-        raise ValueError("has run lengths that are not whole numbers")
-    return size
-
-
-def _checked_runs(code: Any) -> list[int]:
-    """Return a code's runs. With faulty ones, pycocotools corrupts memory or returns garbage."""
-    height, width = _size_of_code(code)
-    runs = code["counts"]
+    (height, width), runs = size, code["counts"]
     if isinstance(runs, str):
         runs = runs_of(runs).tolist() if re.fullmatch(r"([P-o]{0,6}[0-O])+", runs) else []
-    else:
+    elif all(type(n) in (int, float) and n >= 0 and n % 1 == 0 for n in runs):
         runs = [*map(int, runs)]  # some tools write 12.0
+    else:
+        raise ValueError("has run lengths that are not whole numbers")
     if sum(runs) != height * width or min(runs) < 0:
         raise ValueError(f"has run lengths that do not fill {height} x {width}")
     return runs
