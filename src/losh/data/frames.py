@@ -23,6 +23,7 @@ from losh.core.runtime.files import add_to_zip, atomic_write, quoted, read_json,
 from losh.core.runtime.hashes import fingerprint, sha256_of
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.parallel import WorkerRequirements
+from losh.core.runtime.progress import say_status
 from losh.data.datasets.reader import UNNAMED, DatasetReader, Video
 from losh.data.datasets.sources import MISSING, downloaded_videos, open_reader, video_versions
 from losh.errors import UserError
@@ -122,7 +123,7 @@ def _extract(
             index[table] = read_json(path, f"dvc repro download@{reader.name}")
     write_json(out / "index.json", index)
     gather_output(out, items)
-    print(f"extract_frames: wrote the frames and masks of {len(rows)} videos to {out}")
+    say_status(f"extract_frames: wrote the frames and masks of {len(rows)} videos to {out}")
     return index
 
 

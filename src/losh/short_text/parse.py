@@ -16,6 +16,7 @@ from losh.core.params import ShortTextParams
 from losh.core.params.short_text_modes import Mode
 from losh.core.runtime.files import atomic_write, resolve_in_repo
 from losh.core.runtime.limits import excerpt
+from losh.core.runtime.progress import say_status
 from losh.core.runtime.spreadsheets import escaped, write_table
 from losh.core.runtime.tagger import NoTagger
 from losh.core.tables import SAVE_AGAIN, Table, read_typed_table, refuse_misread, tidy
@@ -98,7 +99,7 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
         )
     if cut := int((rows["text"].str.split().str.len() > READ).sum()):
         note += f"; {cut} of more than {READ} words, of which text encoders read the beginning"
-    print(f"parse_text: shortened {shortened} of {len(rows)} expressions{note}")
+    say_status(f"parse_text: shortened {shortened} of {len(rows)} expressions{note}")
     return {"mode": params.mode, "expressions": len(table), "skipped": skipped, "steps": steps}
 
 

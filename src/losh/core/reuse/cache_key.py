@@ -49,6 +49,7 @@ from losh.core.runtime.files import read_json, resolve_in_repo, write_json
 from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import PACKAGE, SCRATCH, SOURCE
 from losh.core.runtime.machine import is_restarted, whole_number
+from losh.core.runtime.progress import say_status
 from losh.core.runtime.unrecorded import unrecorded
 
 CODE_DIGESTS = "data/code"
@@ -366,4 +367,4 @@ def must_recompute() -> bool:
 def say_reused(stage: str, what: str) -> None:
     """Report a reuse, with the command that recomputes; `stage` is its name in DVC."""
     command = f"LOSH_REUSE=0 dvc repro -f -s {stage}"
-    print(f"{stage}: reused {what}. To recompute: `{command}`", flush=True)
+    say_status(f"{stage}: reused {what}. To recompute: `{command}`")

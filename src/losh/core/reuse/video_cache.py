@@ -15,7 +15,7 @@ from losh.core.runtime.files import copy_file, link, project_folder, quoted
 from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.locks import prune
 from losh.core.runtime.parallel import WorkerRequirements, map_parts
-from losh.core.runtime.progress import Progress
+from losh.core.runtime.progress import Progress, say_status
 from losh.errors import some_of
 
 _NAMED = 5
@@ -161,10 +161,9 @@ def note_settings(
         if then:
             edited = [as_edit(k, old) for k, old, _ in edits("", then["params"], values)]
             edited += changed_files(then["files"], key.files | others)
-        print(
+        say_status(
             f"{stage}@{dataset}: starts over, because {some_of(edited, _NAMED) or 'the videos'} "
-            f"changed. To keep the {count} finished video(s), stop now and undo that",
-            flush=True,
+            f"changed. To keep the {count} finished video(s), stop now and undo that"
         )
     if not then or project_folder() == Path.cwd():  # an experiment leaves the project's items
         write_item(file, now)

@@ -18,6 +18,7 @@ Listener = Callable[[float, str], object]
 """Takes the part of a bar that is done, and its title with the time left."""
 _LISTENER: ContextVar[Listener | None] = ContextVar("listener", default=None)
 _ANNOUNCED: ContextVar[set[str] | None] = ContextVar("announced", default=None)
+_IN_A_STAGE = ContextVar("in_a_stage", default=True)
 
 
 @contextmanager
@@ -38,6 +39,22 @@ def announcing() -> Iterator[None]:
         yield
     finally:
         _ANNOUNCED.reset(token)
+
+
+@contextmanager
+def without_status() -> Iterator[None]:
+    """Run a stage's code for a command, to which the stage's paths and advice do not apply."""
+    token = _IN_A_STAGE.set(False)
+    try:
+        yield
+    finally:
+        _IN_A_STAGE.reset(token)
+
+
+def say_status(line: str) -> None:
+    """Print what a stage has done, unless this thread is `without_status`."""
+    if _IN_A_STAGE.get():
+        print(line, flush=True)
 
 
 class Progress(tqdm):

@@ -23,6 +23,7 @@ from losh.core.params import (
 from losh.core.runtime.files import atomic_write, read_json, resolve_in_repo, write_csv, write_json
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import locked
+from losh.core.runtime.progress import say_status
 from losh.data.datasets.archives import form_of, unusable
 from losh.data.datasets.discovery import Discovery, dead_link, discover
 from losh.data.datasets.folder import CLASS, MASKS, VIDEOS
@@ -305,7 +306,9 @@ def _generate(
     report = validate(reader, "names")
     report.expected = {"train videos": params.train_videos, "test videos": params.test_videos}
     dataset = {"media": "embedded"} | report.as_json()
-    print(f"download: generated {params.train_videos} training and {params.test_videos} test clips")
+    say_status(
+        f"download: generated {params.train_videos} training and {params.test_videos} test clips"
+    )
     videos = [video for video, _ in report.videos if scope == "all" or video.split != "train"]
     return _write(out, reader, videos, dataset, report.text(), trial)
 
