@@ -19,10 +19,7 @@ NAMES = ("map", "ap50", "ap75")
 
 def scores_of(*samples: Sample) -> dict[str, float]:
     return average_precision(
-        [
-            queries_of(encode_mask(t), np.array(s), [*map(encode_mask, masks)])
-            for t, s, masks in samples
-        ]
+        [queries_of(encode_mask(t), s, [*map(encode_mask, masks)]) for t, s, masks in samples]
     )
 
 

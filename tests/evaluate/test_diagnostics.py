@@ -5,6 +5,7 @@ import pandas as pd
 import pytest
 from fixtures.tiny_training import tiny_params
 
+from losh.core.media.masks import encode_mask
 from losh.evaluate.bootstrap import paired_intervals, read_table
 from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_stability
 from losh.evaluate.evaluation import evaluate
@@ -13,7 +14,7 @@ from losh.evaluate.setup import ExpressionRow
 
 
 def span(start, end):
-    return ((start <= np.arange(20)) & (np.arange(20) < end))[None]
+    return encode_mask(((start <= np.arange(20)) & (np.arange(20) < end))[None])
 
 
 def row(video, frame, iou, right=None, name=""):

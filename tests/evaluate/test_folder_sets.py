@@ -15,7 +15,7 @@ from losh.core.media.masks import encode_mask
 from losh.core.params import FolderParams
 from losh.data.download.check_folder import check_folder
 from losh.evaluate.bootstrap import paired_intervals, read_table
-from losh.evaluate.diagnostics import is_right_code, is_right_object
+from losh.evaluate.diagnostics import is_right_object
 from losh.evaluate.main_scores import marks_of
 from losh.evaluate.video_scorer import VideoScorer
 from losh.report.scores import splits_of
@@ -128,6 +128,6 @@ def test_codes_and_pixels_choose_the_same_object():
         truths = dict(zip("123", masks, strict=True))
         if truths["1"].any():
             codes = {name: encode_mask(one) for name, one in truths.items()}
-            found.add(right := is_right_code(encode_mask(mask), codes, "1"))
-            assert right is is_right_object(mask, truths, "1") is by_pixels(mask, *masks)
+            found.add(right := is_right_object(encode_mask(mask), codes, "1"))
+            assert right is by_pixels(mask, *masks)
     assert found == {True, False, None}

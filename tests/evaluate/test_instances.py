@@ -1,10 +1,13 @@
 """Objects are scored one by one."""
 
+from types import SimpleNamespace
+
 import numpy as np
+import pandas as pd
 
 from losh.core.media.masks import encode_mask
 from losh.core.media.stores import Annotation
-from losh.evaluate.instances import InstanceCounts
+from losh.evaluate.instances import count_objects, object_scores, plural_sentences
 from losh.video_tool.candidates.candidate import Candidate, FoundObject
 
 
@@ -14,13 +17,11 @@ def span(start, end, zoom=1):
     return encode_mask(mask)
 
 
-def scores(*found, text="cells"):
+def scores(*found):
     true = {"1": span(0, 10), "2": span(10, 20), "3": span(30, 40), "4": span(0, 0)}
     truth = Annotation(true | {"tool": span(50, 60)}, (2, 100), span(90, 100))
-    counts = InstanceCounts(frozenset({"cells"}))
     masks = FoundObject.in_frame([Candidate(1, [x]) for x in found], 0).objects(truth.size)
-    counts.add(text, masks, truth, "12345")
-    return [*InstanceCounts.scores([counts]).values()]
+    return [*object_scores([count_objects(masks, truth, "12345")]).values()]
 
 
 def test_two_objects_that_are_taken_for_one_are_both_missed():
@@ -34,4 +35,12 @@ def test_a_second_mask_and_another_kind_are_false_but_one_on_void_is_not():
 
 def test_one_mask_of_another_size_and_none_count_too():
     assert scores(span(0, 10, zoom=2)) == [1 / 3, 1, 2, 0]
-    assert scores() == [0, 0, 3, 0] and scores(text="the left cell") == []
+    assert scores() == [0, 0, 3, 0] and not object_scores([]) and not object_scores([(0, 0, 0)])
+
+
+def test_only_sentences_of_several_objects_are_counted():
+    store = SimpleNamespace(videos={"a": {"unions": {"all": ["1", "2"]}}})
+    table = pd.DataFrame(
+        {"video": "a", "text": ["cells", "the left cell"], "instance": ["all", "1"]}
+    )
+    assert plural_sentences(store, table) == {"cells"}

@@ -11,8 +11,8 @@ from losh.evaluate.oracles import (
     candidates,
     expected_iou,
     kind_of_sample,
-    largest_object,
     random_object_of_named_colour,
+    trivial_objects,
 )
 
 STAR, SQUARE = Noun("star", "red"), Noun("square", "blue")
@@ -98,12 +98,12 @@ OBJECTS = {name: {"colour": colour} for name, colour in COLOURS.items()}
 
 def picks(text: str) -> set[str]:
     """The objects that the random predictor masks for 40 texts."""
-    masks = [random_object_of_named_colour(f"{text} {k}", TRIVIAL, OBJECTS) for k in range(40)]
-    return {name for name, truth in TRIVIAL.items() if any((truth == mask).all() for mask in masks)}
+    return {random_object_of_named_colour(f"{text} {k}", [*TRIVIAL], OBJECTS) for k in range(40)}
 
 
 def test_trivial_predictors():
-    assert (largest_object(TRIVIAL) == TRIVIAL["1"]).all()
+    areas = {name: int(mask.sum()) for name, mask in TRIVIAL.items()}
+    assert trivial_objects("a star", areas, ())["largest_object"] == "1"
     # The subject's colour counts, not the anchor's; a colour that is not visible leaves all.
     assert picks("the red circle above the blue square") == {"0", "2"}
     assert picks("green star") == {"0", "1", "2"}

@@ -67,8 +67,8 @@ def test_a_network_is_scored_where_the_object_is_absent(untrained):
 
 
 def test_a_mask_of_an_absent_object_is_a_false_positive():
-    found = Queries(np.array([0.5]), np.array([1.0]))
-    empty, false = (Queries(np.array([0.9]), np.array([iou]), is_absent=True) for iou in (1.0, 0.0))
+    found = Queries([0.5], [1.0])
+    empty, false = (Queries([0.9], [iou], is_absent=True) for iou in (1.0, 0.0))
     assert average_precision([found, empty])["map_best_query"] == pytest.approx(1)
     assert average_precision([found, false])["map_best_query"] == pytest.approx(0.5)
     assert average_precision([false]) == {}

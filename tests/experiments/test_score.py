@@ -107,6 +107,17 @@ def test_it_changes_no_file_of_a_project_and_stores_no_training_video(untrained)
     assert stored == {"a", "bb"}
 
 
+def test_it_passes_on_what_a_stage_notes_but_not_its_status(untrained, capsys):
+    make_squares(folder := Path("train"), *ROWS)  # as a stage is named
+    for _ in range(2):
+        command(untrained, folder=folder)
+    lines = capsys.readouterr().err.splitlines()
+    assert any(line.startswith("train: ") for line in lines)
+    assert not [
+        x for x in lines if "dvc repro" in x or x.startswith(("extract_frames", "parse_text"))
+    ]
+
+
 def test_no_edit_brings_an_old_mask_back(untrained, predicted, monkeypatch):
     make_squares(FOLDER, *ROWS)
     project()

@@ -4,32 +4,41 @@ JHMDB-Sentences, MovingShapes and RefCOCO use the same protocol; a picture is a 
 In a user's folder, a frame that lacks the object is a sample too, whose true mask is empty.
 """
 
-from functools import partial
+from dataclasses import dataclass, replace
+from functools import cache
 from typing import Any
 from urllib.parse import quote
 
 import numpy as np
 import pandas as pd
 
-from losh.core.media.masks import areas_of, box_iou, box_of, decode, encode_mask, iou
+from losh.core.media.masks import Areas, areas_of, box_iou, box_of, decode, iou
 from losh.core.media.overlap import a2d_scores
+from losh.core.media.stores import Annotation
 from losh.data.clips.samples import Sample
-from losh.evaluate.average_precision import average_precision, queries_of
+from losh.evaluate.average_precision import Queries, average_precision, queries_of
 from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_stability
+from losh.evaluate.mask_files import MaskNames, mask_png
 from losh.evaluate.mask_metrics import measure_mask
 from losh.evaluate.masks import SampleMasks
 from losh.evaluate.oracles import GROUPS, SINGLE_FRAME, Baselines
-from losh.evaluate.setup import (
-    ExpressionRow,
-    ModelSetup,
-    Result,
-    ScoredSample,
-    ShownMask,
-)
-from losh.evaluate.shards import SampleShard
+from losh.evaluate.score_cache import Part
+from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, ShownMask, ShownSample
 from losh.inference.segmenter import SampleSet, frame_of
 
 MODEL = "LoSh"
+
+
+@dataclass(frozen=True)
+class ScoredSample:
+    """The scores of one annotated frame, from which the dataset's scores are computed."""
+
+    row: ExpressionRow
+    queries: Queries
+    areas: dict[str, Areas]
+    """The model or a trivial baseline -> intersection and union of its mask with the true one."""
+    single_frame: float | None
+    """Expected IoU of the best single-frame guess; None if unknown."""
 
 
 def score_samples(setup: ModelSetup, samples: list[Sample]) -> Result:
@@ -38,29 +47,75 @@ def score_samples(setup: ModelSetup, samples: list[Sample]) -> Result:
     The best query's mask gives the IoUs and precisions. mAP is computed from all queries' masks, as
     published, and from the best query's alone (ours).
     """
-    shard, baselines = SampleShard(setup, samples), Baselines(setup.store, setup.params.trivial)
-    shard.score(partial(_score_sample, setup, baselines, shard.wanted))
-    scored, skipped = shard.gather()
-    rows = with_stability([one.row for one in scored])
-    return Result(_metrics(scored) | diagnostic_scores(rows) if scored else {}, rows, skipped)
+    share = slice(setup.processes.rank, None, setup.processes.world)
+    skipped = list[str]() if setup.params.on_error == "skip" else None
+    own = _score_share(setup, SampleSet(samples, setup.store, setup.root, share, skipped))
+    shares = setup.processes.gather((own, skipped or []))
+    scored = {sample: one for part, _ in shares for sample, one in part.items()}
+    # The order decides between equal scores of different samples in mAP.
+    order = sorted(scored, key=lambda sample: (sample.sample_id, sample.expression_set))
+    rows = with_stability([_with_sample(scored[sample].row, sample) for sample in order])
+    metrics = _metrics([scored[x] for x in order]) | diagnostic_scores(rows) if scored else {}
+    return Result(metrics, rows, [why for _, part in shares for why in part])
+
+
+def _with_sample(row: ExpressionRow, sample: Sample) -> ExpressionRow:
+    """Add what is not kept with the scores. A set only groups them, and so may have changed."""
+    shown = ShownSample(**vars(row.shown), sample=sample)
+    return replace(row, expression_set=sample.expression_set, shown=shown)
+
+
+def _score_share(setup: ModelSetup, wanted: SampleSet) -> dict[Sample, ScoredSample]:
+    """Score this process's batches, as far as their scores are not kept; keep each when done."""
+    batches, scored = setup.masks.batches(wanted), dict[Sample, ScoredSample]()
+    names, identity = MaskNames(setup.store.index), cache(setup.identity)
+
+    def key(batch: list[Sample]) -> list[Any]:
+        asked = [(vars(replace(one, expression_set="")), identity(one.video)) for one in batch]
+        return [wanted.texts_digest, asked]
+
+    def keep(batch: list[Sample]) -> None:
+        part = Part([scored[one] for one in batch])
+        for row in (scored[one].row for one in batch if setup.params.write_masks):
+            assert row.shown is not None
+            part.masks[names.mask(row, row.shown.frame)] = mask_png(decode(row.shown.scored))
+        setup.finished.write(key(batch), part)
+
+    for batch in batches:
+        if kept := setup.finished.read(key(batch), list[ScoredSample]):
+            scored |= dict(zip(batch, kept.values, strict=True))
+    left = [number for number, batch in enumerate(batches) if batch[0] not in scored]
+    batch_of = {sample: batch for batch in batches for sample in batch}
+    baselines = Baselines(setup.store, setup.params.trivial)
+    with setup.progress("sample", len(batch_of), len(scored)) as bar:
+        for sample, masks in setup.masks.of_samples(wanted, left):
+            scored[sample] = _score_sample(setup, baselines, sample, wanted.truths(sample), masks)
+            if all(one in scored for one in batch_of[sample]):
+                keep(batch_of[sample])
+            bar.update()
+    for batch in batches if wanted.skipped else ():
+        # Kept for masks.zip. The key names fewer samples, so no later run resumes from it.
+        if 0 < len(rest := [one for one in batch if one in scored]) < len(batch):
+            keep(rest)
+    return scored
 
 
 def _score_sample(
     setup: ModelSetup,
     baselines: Baselines,
-    wanted: SampleSet,
     sample: Sample,
+    truths: Annotation,
     predicted: SampleMasks,
 ) -> ScoredSample:
     """Compute the IoU of a sample's best mask, of all its queries, and of the trivial baselines."""
-    t, truths = frame_of(sample), wanted.truths(sample)
-    truth, best, scores = truths[sample.instance], predicted.best, predicted.scores
-    codes, true_code = predicted.masks, encode_mask(truth)
+    t, truth, true_code = frame_of(sample), truths[sample.instance], truths.codes[sample.instance]
+    codes, best, scores = predicted.masks, predicted.best, predicted.scores
     is_absent = setup.store.traits.may_be_absent and not truth.any()
     streams = setup.named_streams(predicted.streams)
     kind, single_frame = baselines.kind(sample, t, truths)
     masks = {MODEL: decode(codes[best])} | baselines.masks(sample, truths)
     areas = {name: areas_of(mask, truth) for name, mask in masks.items()}
+    right = None if is_absent else is_right_object(codes[best], truths.codes, sample.instance)
     has_box = sample.picture and not is_absent
     where = f"video {sample.video}, expression {sample.expression_id}, frame {t}"
     row = ExpressionRow(
@@ -77,15 +132,15 @@ def _score_sample(
         *areas[MODEL],
         kind=kind,
         is_absent=is_absent,
-        right_object=None if is_absent else is_right_object(masks[MODEL], truths, sample.instance),
+        right_object=right,
         box_iou=box_iou(box_of(codes[best]), box_of(true_code)) if has_box else None,
         missing_masks=1 if predicted.is_gap else None,
         sources=" ".join(map(quote, sample.sources)) or None,
-        shown=ShownMask(t, codes[best], streams, sample),
+        shown=ShownMask(t, codes[best], streams),
         metrics=measure_mask(masks[MODEL], truth, sample=where),
         **vars(predicted.cost),
     )
-    queries = queries_of(true_code, np.array(scores or [1.0]), codes, is_absent)
+    queries = queries_of(true_code, scores or [1.0], codes, is_absent)
     return ScoredSample(row, queries, areas, single_frame)
 
 

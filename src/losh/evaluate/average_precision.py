@@ -21,16 +21,15 @@ MAX_DETECTIONS = 100  # per image; pycocotools' own limit for AP
 class Queries:
     """All queries of a sample, by descending score; ties keep their order."""
 
-    scores: np.ndarray
-    """float64 `[N]`."""
-    ious: np.ndarray
-    """float64 `[N]`: of each mask with the true one."""
+    scores: list[float]
+    ious: list[float]
+    """Of each mask with the true one."""
     is_absent: bool = False
     """Whether the frame lacks the object. An empty mask then has IoU 1, and is no detection."""
 
 
 def queries_of(
-    truth: Rle, scores: np.ndarray, masks: list[Rle], is_absent: bool = False
+    truth: Rle, scores: list[float], masks: list[Rle], is_absent: bool = False
 ) -> Queries:
     """Compare a sample's N masks with the true one, as pycocotools does.
 
@@ -44,11 +43,12 @@ def queries_of(
         raise UserError(
             "the model's scores are not finite numbers", "Its training failed: train again"
         )
-    order = np.argsort(-scores, kind="stable")
+    order = sorted(range(len(scores)), key=lambda i: -scores[i])
     if is_absent:
-        return Queries(scores[order], np.array([float(not area(masks[i])) for i in order]), True)
-    ious = coco_mask.iou([masks[i] for i in order], [truth], [0])
-    return Queries(scores[order], np.asarray(ious)[:, 0])
+        ious = [float(not area(masks[i])) for i in order]
+    else:
+        ious = coco_mask.iou([masks[i] for i in order], [truth], [0])[:, 0].tolist()
+    return Queries([scores[i] for i in order], ious, is_absent)
 
 
 def average_precision(samples: Sequence[Queries]) -> dict[str, float]:
@@ -80,14 +80,14 @@ def _precision(samples: Sequence[Queries]) -> np.ndarray:
     for image, sample in enumerate(samples, start=1):
         common = {"image_id": image, "category_id": 1, "iscrowd": 0, "area": 1}
         truths += [] if sample.is_absent else [common | {"id": image}]
-        detected = sample.scores[sample.ious == 0] if sample.is_absent else sample.scores
-        for score in detected.tolist():
-            # An id of 0 would mean "no match".
-            detections.append(common | {"id": len(detections) + 1, "score": score})
+        for score, iou in zip(sample.scores, sample.ious, strict=True):
+            if not (sample.is_absent and iou):
+                # An id of 0 would mean "no match".
+                detections.append(common | {"id": len(detections) + 1, "score": score})
     with contextlib.redirect_stdout(io.StringIO()):
         coco = [_coco(len(samples), annotations) for annotations in (truths, detections)]
         evaluation = COCOeval(*coco, iouType="bbox")  # "segm" would look for the masks
-        ious = [() if one.is_absent else one.ious[:MAX_DETECTIONS, None] for one in samples]
+        ious = [() if one.is_absent else np.c_[one.ious[:MAX_DETECTIONS]] for one in samples]
         evaluation.computeIoU = lambda image, _: ious[image - 1]
         evaluation.params.maxDets = [MAX_DETECTIONS]
         # The split by size is not part of the protocol.

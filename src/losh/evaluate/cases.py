@@ -9,7 +9,7 @@ sentence. Where sentences have outcomes, the worst of each kind get a strip too.
 
 import shutil
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from operator import attrgetter
 from pathlib import Path
 from statistics import fmean
@@ -24,7 +24,14 @@ from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import atomic_write, write_json
 from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.overlays import TINT, TRUTH, draw_masks, encode_jpeg, enlarged, grey
-from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, ShownMask
+from losh.evaluate.setup import (
+    DIGITS,
+    DatasetSetup,
+    ExpressionRow,
+    ModelSetup,
+    ShownMask,
+    ShownSample,
+)
 from losh.inference.segmenter import SampleSet
 from losh.networks.losh.structures import size_of
 
@@ -35,6 +42,8 @@ LONG_SIDE = 320, 640
 MASKS = {"long": "long stream", "short": "short stream", "joint": "joint mask"}
 """Mask -> its label on the page."""
 _SENTENCE = attrgetter("video", "split", "expression_set", "expression_id")
+Tile = tuple[dict[str, Any], np.ndarray]
+"""A picture's entry in cases.json, and the picture: uint8 [h, w, 3] RGB."""
 
 
 def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
@@ -52,7 +61,8 @@ def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
         assert row.shown is not None
         video, expression = _plain(row.video), _plain(row.expression_id)
         name = f"{row.quality:.3f}_{video}_{row.shown.frame:05d}_{expression}.jpg"
-        picture = draw_overlay(setup.store, row, row.shown)
+        picture = _draw_scored(setup.store, row, row.shown, enlarged)
+        picture = caption(picture, f"{row.quality:.2f}  {row.text}")
         _write_picture(setup.out / "pictures" / name, picture, quality=92)
     cases = []
     strips = [(group, row, row.shown) for group, row in choose(ranked, min(count, STRIPS))]
@@ -112,14 +122,12 @@ def _over_time(row: ExpressionRow, frames: list[ExpressionRow]) -> dict[str, Any
 
 def _worse_frame(
     store: FrameStore, row: ExpressionRow, frames: list[ExpressionRow]
-) -> Iterator[tuple[dict[str, Any], np.ndarray]]:
+) -> Iterator[Tile]:
     """Yield the first of a sentence's annotated `frames`, its worst, if `row` is better."""
     if frames and frames[0].quality < row.quality and (shown := frames[0].shown):
         t, overlap = shown.frame, round(frames[0].quality, DIGITS)
-        frame, truth = _small(store.frame(row.video, t)), store.annotation(row.video, t)
         entry = {"name": "frame-worst", "label": f"frame {t}", "frame": t, "iou": overlap}
-        picture = draw_masks(frame, decode(shown.scored), truth.get(row.instance))
-        yield entry | {"worst": True}, picture
+        yield entry | {"worst": True}, _draw_scored(store, row, shown)
 
 
 def write_comparison(
@@ -189,17 +197,21 @@ def _of_many_videos(rows: list[ExpressionRow], count: int) -> list[ExpressionRow
     return [rows[i] for i in sorted(chosen)]
 
 
-def draw_overlay(store: FrameStore, row: ExpressionRow, shown: ShownMask) -> np.ndarray:
-    """Draw the scored mask and the true outline on the frame, captioned: uint8 [h, w, 3] RGB."""
-    frame = enlarged(store.frame(row.video, shown.frame))
+def _small(picture: np.ndarray) -> np.ndarray:
+    height, width = picture.shape[:2]
+    scale = float(np.clip(max(height, width), *LONG_SIDE)) / max(height, width)
+    return resize_frame(picture, (max(1, round(height * scale)), max(1, round(width * scale))))
+
+
+def _draw_scored(
+    store: FrameStore, row: ExpressionRow, shown: ShownMask, sized: Callable = _small
+) -> np.ndarray:
+    """Draw the scored mask and the true outline on their frame: uint8 [h, w, 3] RGB."""
     truth = store.annotation(row.video, shown.frame).get(row.instance)
-    picture = draw_masks(frame, decode(shown.scored), truth)
-    return caption(picture, f"{row.quality:.2f}  {row.text}")
+    return draw_masks(sized(store.frame(row.video, shown.frame)), decode(shown.scored), truth)
 
 
-def draw_moments(
-    store: FrameStore, row: ExpressionRow, shown: ShownMask
-) -> Iterator[tuple[dict[str, Any], np.ndarray]]:
+def draw_moments(store: FrameStore, row: ExpressionRow, shown: ShownMask) -> Iterator[Tile]:
     """As `draw_strip`, for a whole video: its first, middle and worst frame, with mask and truth.
 
     If `shown` is another frame than the middle one, it stands in place of the first. The streams'
@@ -209,10 +221,8 @@ def draw_moments(
     ious = {t: round(j, DIGITS) for t, j, _ in row.over_time}
     moments = row.first if shown is row.shown else shown, row.shown, row.worst
     for t, moment in sorted({one.frame: one for one in moments}.items()):
-        frame, truth = _small(store.frame(row.video, t)), store.annotation(row.video, t)
         entry = {"name": "moment", "label": f"frame {t}", "frame": t, "iou": ious[t]}
-        picture = draw_masks(frame, decode(moment.scored), truth.mask(row.instance))
-        yield entry | {"worst": t == row.worst.frame}, picture
+        yield entry | {"worst": t == row.worst.frame}, _draw_scored(store, row, moment)
     t = row.shown.frame
     for name, code in row.shown.streams.items():
         mask, true = decode(code), store.annotation(row.video, t).mask(row.instance)
@@ -221,10 +231,8 @@ def draw_moments(
         yield entry, draw_masks(grey(_small(store.frame(row.video, t))), mask, true, TINT)
 
 
-def draw_strip(
-    setup: DatasetSetup, row: ExpressionRow, shown: ShownMask
-) -> Iterator[tuple[dict[str, Any], np.ndarray]]:
-    """Yield the pictures of a case, uint8 [h, w, 3] RGB, each with its entry in cases.json.
+def draw_strip(setup: DatasetSetup, row: ExpressionRow, shown: ShownMask) -> Iterator[Tile]:
+    """Yield the pictures of a case.
 
     They are frames before and after, the truth (where the frame shows the object), and the mask of
     each stream and of both.
@@ -252,9 +260,7 @@ def draw_strip(
         yield entry, draw_masks(frame, masks[name], truth, TINT)
 
 
-def _partner(
-    store: FrameStore, row: ExpressionRow, rows: list[ExpressionRow]
-) -> Iterator[tuple[dict[str, Any], np.ndarray]]:
+def _partner(store: FrameStore, row: ExpressionRow, rows: list[ExpressionRow]) -> Iterator[Tile]:
     """For a pair of joined clips, yield the other sentence's mask in the same frame."""
     for other in rows if len((row.sources or "").split()) > 1 else ():
         is_beside = (other.video, other.frame) == (row.video, row.frame)
@@ -280,7 +286,7 @@ def _masks_of(setup: DatasetSetup, shown: ShownMask) -> tuple[dict[str, np.ndarr
         return streams | {"joint": scored}, "joint"
     model = setup.model if isinstance(setup, ModelSetup) else None
     both = model.with_both_streams() if model else None
-    if both is None or shown.sample is None or setup.store.traits.is_edited:
+    if both is None or not isinstance(shown, ShownSample) or setup.store.traits.is_edited:
         return {"joint": scored}, "joint"
     [(_, predicted)] = both.annotated_frames(SampleSet([shown.sample], setup.store, setup.root))
     short, joint = predicted.streams[1], predicted.masks[predicted.best]
@@ -290,12 +296,6 @@ def _masks_of(setup: DatasetSetup, shown: ShownMask) -> tuple[dict[str, np.ndarr
 def _write_picture(path: Path, picture: np.ndarray, quality: int) -> None:
     with atomic_write(path) as part:  # not cv2.imwrite, which raises nothing on a full disk
         part.write_bytes(encode_jpeg(picture, quality))
-
-
-def _small(picture: np.ndarray) -> np.ndarray:
-    height, width = picture.shape[:2]
-    scale = float(np.clip(max(height, width), *LONG_SIDE)) / max(height, width)
-    return resize_frame(picture, (max(1, round(height * scale)), max(1, round(width * scale))))
 
 
 def _plain(name: str) -> str:

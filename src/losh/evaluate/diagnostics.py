@@ -6,28 +6,17 @@ from itertools import pairwise
 from statistics import fmean
 from typing import Any
 
-import numpy as np
 from pycocotools import mask as coco_mask
 
-from losh.core.media.masks import Rle, area, encode_mask
+from losh.core.media.masks import Rle, area
 from losh.evaluate.setup import ExpressionRow
 
 
-def is_right_object(mask: np.ndarray, truths: dict[str, np.ndarray], instance: str) -> bool | None:
+def is_right_object(mask: Rle, truths: dict[str, Rle], instance: str) -> bool | None:
     """Return whether a mask has a higher IoU with the referred instance than with each other one.
 
     An empty mask and a tie are wrong. None where the frame shows no other instance.
-
-    Args:
-        mask: bool [H, W].
-        truths: instance -> bool [H, W].
     """
-    codes = {name: encode_mask(one) for name, one in truths.items()}
-    return is_right_code(encode_mask(mask), codes, instance)
-
-
-def is_right_code(mask: Rle, truths: dict[str, Rle], instance: str) -> bool | None:
-    """Return `is_right_object` of run-length codes, which suits a frame with many objects."""
     truth = truths[instance]
     # By pixels, not by name: a group of objects of which one is visible is that object.
     others = [one for one in truths.values() if area(one) and one["counts"] != truth["counts"]]

@@ -95,12 +95,10 @@ def evaluate(
         config = read_model_file(path, weights=False)[0] if path.is_file() else {}
         if not (given := config.get(GIVEN_MASKS, {})):
             path = _file_of_epoch(path, params.epoch)
-        request = Request(
-            *(path, config, zero_shot or ZeroShotParams(), start, scratch, has_others, keeps),
-            whole_videos=given.get("whole_videos", False),
-        )
+        zero_shot, whole = zero_shot or ZeroShotParams(), given.get("whole_videos", False)
+        request = Request(path, config, zero_shot, start, scratch, has_others, keeps, whole)
         setup, result = kind_of(path).part("scorer", score_model)(data, request)
-        return write_result(setup, result, name, metrics) if processes.is_main else {}
+        return write_result(setup, result, metrics) if processes.is_main else {}
     finally:
         stop()
 
@@ -142,7 +140,7 @@ def score_masks(
         if isinstance(source, Segmenter):
             source = ModelMasks(source, data.store, data.root, masks)
         setup = data.with_masks(source, scores)
-        table = request.expressions(data) if expressions is None else expressions
+        table = data.expressions() if expressions is None else expressions
         with tf32_products(data.params.tf32):
             result = protocol.score_dataset(setup, table, f"{data.name} {title}".strip())
         shares = processes.gather((scores.files, scores.reused, masks.reused))
@@ -163,7 +161,7 @@ def score_untrained(
 
 
 def _score_given(data: DatasetSetup, request: Request, path: Path) -> Scored:
-    masks = GivenMasks(path, data.store, skips=data.params.on_error == "skip")
+    masks = GivenMasks(path, data)
     if request.has_others and not masks.files.mentions(data.store.videos):
         setup, result = data.with_masks(masks, FinishedParts()), Result()
         notes = [f"it has no video of {data.name}, which gets no scores"]

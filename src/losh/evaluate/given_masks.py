@@ -10,13 +10,13 @@ import pandas as pd
 
 from losh.core.media.masks import encode_mask
 from losh.core.media.patches import encode_labels
-from losh.core.media.stores import FrameStore
 from losh.core.media.videos import Size
-from losh.data.clips.samples import Sample, read_expressions
+from losh.data.clips.samples import Sample
 from losh.errors import UserError
-from losh.evaluate.mask_files import LAYOUT, MaskFiles, MaskNames
+from losh.evaluate.mask_files import LAYOUT, MaskFiles
 from losh.evaluate.mask_layout import MaskLayout, expression_key
 from losh.evaluate.masks import FrameMask, MaskSource, SampleMasks, VideoMasks
+from losh.evaluate.setup import DatasetSetup
 from losh.inference.segmenter import SampleSet, frame_of
 
 MOST_PROPOSALS = 20
@@ -31,24 +31,21 @@ _NAMED = 3
 class GivenMasks(MaskSource):
     """Reads the masks of one dataset. They belong to expressions' ids, and have no confidences.
 
-    Args:
-        skips: a mask that is missing or cannot be read counts as empty; else it is an error.
+    With on_error `skip`, a mask that is missing or cannot be read counts as empty.
     """
 
-    def __init__(self, path: Path, store: FrameStore, skips: bool) -> None:
-        self.store, self.skips = store, skips
-        self.files, self.names = MaskFiles(path, store.index["name"]), MaskNames(store.index)
-        self._has_masks = True
-        self._gaps: dict[tuple[str, str, str], set[int]] = {}
+    def __init__(self, path: Path, data: DatasetSetup) -> None:
+        self.data, self.store, self.skips = data, data.store, data.params.on_error == "skip"
+        self.files, self._has_masks = MaskFiles(path, self.store.index["name"]), True
+        self._gaps: set[tuple[Any, int]] = set()
 
     @cached_property
     def layout(self) -> MaskLayout:
         """How the files are named."""
-        table = self.store.root.parents[1] / "short_text" / f"{self.store.root.name}.csv"
-        return MaskLayout(self.files, self.store.index, read_expressions(table))
+        return MaskLayout(self.files, self.store.index, self.data.expressions())
 
     def _is_gap(self, row: Any, t: int) -> bool:
-        return t in self._gaps.get(expression_key(row), ())
+        return (expression_key(row), t) in self._gaps
 
     def _or_empty(
         self, read: Callable[[], np.ndarray], rows: list[Any], t: int, size: Size
@@ -58,10 +55,9 @@ class GivenMasks(MaskSource):
         except UserError as error:
             if not self.skips:
                 raise
-            if sum(map(len, self._gaps.values())) < _NAMED:
+            if len(self._gaps) < _NAMED:
                 print(f"counts as empty: {error.what}")
-            for row in rows:
-                self._gaps.setdefault(expression_key(row), set()).add(t)
+            self._gaps |= {(expression_key(row), t) for row in rows}
             return np.zeros(size, bool)
 
     def _mask(self, row: Any, t: int, size: Size) -> np.ndarray:

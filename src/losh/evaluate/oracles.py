@@ -5,15 +5,14 @@ sample a MovingShapes expression is. The trivial predictors hardly read the sent
 """
 
 import zlib
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import replace
-from typing import Any
 
 import numpy as np
 
 from losh.core.dataset_traits import traits_of
-from losh.core.media.masks import areas_of, iou
-from losh.core.media.stores import FrameStore
+from losh.core.media.masks import area, areas_of, iou
+from losh.core.media.stores import Annotation, FrameStore
 from losh.data.clips.samples import Sample
 from losh.data.moving_shapes.scene import COLOURS, Scene
 from losh.data.moving_shapes.truth import (
@@ -76,7 +75,7 @@ def candidates(scene: Scene, meaning: Meaning, frame: int) -> list[str]:
     return [shape.instance for shape in fitting]
 
 
-def expected_iou(fitting: list[str], masks: dict[str, np.ndarray], truth: np.ndarray) -> float:
+def expected_iou(fitting: list[str], masks: Mapping[str, np.ndarray], truth: np.ndarray) -> float:
     """Return the mean IoU of the best single-frame guess: each candidate equally likely.
 
     Args:
@@ -103,26 +102,19 @@ def kind_of_sample(kind: str, fitting: list[str]) -> str:
     return "place_or_relation" if len(fitting) == 1 else "motion"
 
 
-def largest_object(masks: dict[str, np.ndarray]) -> np.ndarray:
-    """Return the mask with most pixels; of equal ones the first by id."""
-    return masks[max(sorted(masks), key=lambda name: int(masks[name].sum()))]
+def random_object_of_named_colour(text: str, seen: list[str], objects: dict[str, dict]) -> str:
+    """Return a random object of the first colour in the text: its subject's colour.
 
-
-def random_object_of_named_colour(
-    text: str, masks: dict[str, np.ndarray], objects: dict[str, dict]
-) -> np.ndarray:
-    """Return the mask of a random object of the first colour in the text: its subject's colour.
-
-    Of any object where the text names no colour, or no object of that colour is visible.
+    Any object where the text names no colour, or no object of that colour is visible.
 
     Args:
         text: the expression. The choice depends on it, not on the order of calls.
-        masks: instance -> bool [H, W] of each object that is visible in the frame; at least one.
+        seen: the instances that are visible in the frame; at least one.
         objects: instance -> attributes, of the frame's video (`objects.json`).
     """
     colour = next((word for word in text.lower().split() if word in COLOURS), None)
-    fitting = sorted(name for name in masks if objects[name]["colour"] == colour) or sorted(masks)
-    return masks[_drawn(text, fitting)]
+    fitting = [name for name in seen if objects[name]["colour"] == colour]
+    return _drawn(text, sorted(fitting or seen))
 
 
 def _drawn(text: str, names: list[str]) -> str:
@@ -132,7 +124,7 @@ def _drawn(text: str, names: list[str]) -> str:
 
 
 def trivial_objects(text: str, areas: dict[str, int], groups: Collection[str]) -> dict[str, str]:
-    """Return the object that each predictor takes in a frame of a user's folder; "" if it has none.
+    """Return the object that each predictor takes in a frame; "" if the frame shows none.
 
     Args:
         text: the expression, which only seeds the random choice.
@@ -160,28 +152,25 @@ class Baselines:
             video: read_truth(values) for video, values in store.index.get("scenes", {}).items()
         }
 
-    def masks(self, sample: Sample, truths: dict[str, np.ndarray]) -> dict[str, np.ndarray]:
-        """Predictor -> its mask; `truths` are the frame's true masks by instance."""
-        if self.wanted and traits_of(self.index["kind"]).has_own_labels:
-            areas = {name: int(np.count_nonzero(mask)) for name, mask in truths.items()}
-            groups = self.index["videos"][sample.video].get("unions", {})
-            chosen = trivial_objects(sample.long, areas, groups)
-            nothing = np.zeros_like(truths[sample.instance])
-            return {predictor: truths.get(name, nothing) for predictor, name in chosen.items()}
-        objects: dict[str, Any] | None = self.index.get("objects")
-        if not self.wanted or (objects is None and self.index["kind"] != "a2d_sentences"):
+    def masks(self, sample: Sample, truths: Annotation) -> dict[str, np.ndarray]:
+        """Predictor -> its mask, given the frame's true masks."""
+        kind, objects = self.index["kind"], self.index.get("objects")
+        is_own = traits_of(kind).has_own_labels
+        if not (self.wanted and (is_own or objects is not None or kind == "a2d_sentences")):
             return {}
-        seen = {name: mask for name, mask in truths.items() if mask.any()}
-        masks = {"largest_object": largest_object(seen)}
+        areas = {name: area(code) for name, code in truths.codes.items()}
+        groups = self.index["videos"][sample.video].get("unions", {})
+        chosen = trivial_objects(sample.long, areas, groups)
+        if not is_own:
+            del chosen["random_object"]
         if objects is not None:
-            masks["random_object_of_named_colour"] = random_object_of_named_colour(
+            seen = [name for name in areas if areas[name]]
+            chosen["random_object_of_named_colour"] = random_object_of_named_colour(
                 sample.long, seen, objects[sample.video]
             )
-        return masks
+        return {predictor: truths.mask(name) for predictor, name in chosen.items()}
 
-    def kind(
-        self, sample: Sample, frame: int, truths: dict[str, np.ndarray]
-    ) -> tuple[str, float | None]:
+    def kind(self, sample: Sample, frame: int, truths: Annotation) -> tuple[str, float | None]:
         """Return the sample's kind, and the IoU that the best single-frame guess may expect.
 
         The kind is "" where the dataset does not tell.

@@ -20,7 +20,6 @@ from losh.core.media.masks import Rle, encode_mask
 from losh.core.media.patches import encode_labels
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import Size, StoredVideo
-from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.stopwatch import Stopwatch
 from losh.data.clips.samples import Sample, build_samples
 from losh.errors import UserError
@@ -64,8 +63,8 @@ class ModelMasks(MaskSource):
         numbers = [*map(int, expressions["instance"])] if label_maps else []
         order = sorted(range(len(numbers)), key=numbers.__getitem__)
         key = video, self.store.frames_digest(video), [*sizes.items()], sentences, order
-        if (values := self._read(key, [video])) is not None:
-            return _video_masks(values)
+        if kept := self._read(key, [video], VideoMasks):
+            return kept
         stored = StoredVideo(self.store, video)
         with Stopwatch() as watch:
             track = partial(_track, stored, sentences, sizes, order)
@@ -101,15 +100,13 @@ class ModelMasks(MaskSource):
     ) -> Iterator[tuple[Sample, SampleMasks]]:
         """See MaskSource. Batches stay whole, since a clip's padding depends on its batch."""
         batches, missing = self.batches(wanted), dict[int, Any]()
-        # Unless `Predictor.by_video`, sentences are encoded together, which decides last bits.
-        texts = {text for one in wanted.samples for text in (one.long, one.short)}
-        together = "" if self.store.traits.is_edited else fingerprint(sorted(texts))
         for number in numbers:
-            key = together, [*map(self._question, batch := batches[number])]
-            if (values := self._read(key, [one.video for one in batch])) is None:
-                missing[number] = key
+            batch = batches[number]
+            key = wanted.texts_digest, [self._question(wanted, one) for one in batch]
+            if kept := self._read(key, [one.video for one in batch], list[SampleMasks]):
+                yield from zip(batch, kept, strict=True)
             else:
-                yield from zip(batch, map(_sample_masks, values), strict=True)
+                missing[number] = key
         first, step = wanted.share.start or 0, wanted.share.step or 1
         for is_missing, consecutive in groupby(range(len(batches)), missing.__contains__):
             run = [*consecutive]
@@ -118,11 +115,11 @@ class ModelMasks(MaskSource):
                 keys = [(batches[number], missing[number]) for number in run]
                 yield from self._predict(replace(wanted, share=share), keys)
 
-    def _question(self, sample: Sample) -> list[Any]:
+    def _question(self, wanted: SampleSet, sample: Sample) -> list[Any]:
         """Return all of a sample that a model sees."""
         video, size = sample.video, None
         with suppress(UserError):  # the prediction stops at it, or skips it
-            size = self.store.annotation(video, frame_of(sample)).size
+            size = wanted.size(sample)
         frames = video, self.store.frames_digest(video), sample.window, sample.annotated
         return [frames, size, sample.long, sample.short]
 
@@ -138,20 +135,17 @@ class ModelMasks(MaskSource):
             batch, key = batch_of[sample]
             if all(other in waiting for other in batch):
                 frames = {(other.video, frame_of(other)) for other in batch}
-                had_cache, lowered = (
-                    self._outputs.has(sample.video),
-                    min(wanted.halved, default=None),
-                )
-                cost = Cost(watch.lap() / len(frames), had_cache, lowered)
+                lowered = min(wanted.halved, default=None)
+                cost = Cost(watch.lap() / len(frames), self._outputs.has(sample.video), lowered)
                 done = [replace(waiting.pop(other), cost=cost) for other in batch]
                 self._write(key, [other.video for other in batch], done, cost)
                 yield from zip(batch, done, strict=True)
         yield from waiting.items()
 
-    def _read(self, key: Any, videos: list[str]) -> Any:
+    def _read(self, key: Any, videos: list[str], kind: Any) -> Any:
         """Return kept masks. Without features or candidates, those made from any will do."""
         outputs = [*map(self.identity, videos)]
-        part = self.kept.read(key, lambda values: not any(outputs) or values[0] == outputs)
+        part = self.kept.read(key, tuple[Any, kind], lambda x: not any(outputs) or x[0] == outputs)
         return part and part.values[1]
 
     def _write(self, key: Any, videos: list[str], masks: Any, cost: Cost) -> None:
@@ -177,14 +171,14 @@ def _track(
     with closing(tracker.start(video, sentences)) as tracked:
         for t, (_, found) in zip(video.indices, tracked, strict=False):
             size = sizes.get(t, (row["height"], row["width"]))
-            frames[t] = [frame_mask(one, size, with_streams=t == shown) for one in found]
+            frames[t] = [_frame_mask(one, size, with_streams=t == shown) for one in found]
             if order and t in sizes:
                 probabilities = np.stack([found[i].probability(size) for i in order])
                 labels[t] = encode_labels(label_map(probabilities))
     return VideoMasks(frames, labels if order else None, len(order))
 
 
-def frame_mask(found: TrackedObject, size: Size, with_streams: bool = False) -> FrameMask:
+def _frame_mask(found: TrackedObject, size: Size, with_streams: bool = False) -> FrameMask:
     """Encode a tracked object at a size."""
     mask = FrameMask(encode_mask(found.mask(size)), float(found.score), refusal=refusal_of(found))
     if with_streams:
@@ -197,16 +191,3 @@ def frame_mask(found: TrackedObject, size: Size, with_streams: bool = False) -> 
 
 def _streams(masks: Sequence[np.ndarray] | np.ndarray) -> list[Rle]:
     return [*map(encode_mask, masks)] if len(masks) > 1 else []
-
-
-def _sample_masks(values: dict[str, Any]) -> SampleMasks:
-    return SampleMasks(**values | {"cost": Cost(**values["cost"])})
-
-
-def _video_masks(values: dict[str, Any]) -> VideoMasks:
-    """Undo the conversion to JSON, whose keys are texts."""
-    masks = VideoMasks(**values | {"cost": Cost(**values["cost"])})
-    masks.frames = {int(t): [FrameMask(**x) for x in row] for t, row in values["frames"].items()}
-    if labels := values["labels"]:
-        masks.labels = {int(t): {int(k): x for k, x in row.items()} for t, row in labels.items()}
-    return masks

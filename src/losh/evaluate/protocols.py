@@ -8,6 +8,7 @@ from typing import Any
 import pandas as pd
 
 from losh.core.dataset_traits import traits_of
+from losh.core.runtime.progress import say_status
 from losh.data.clips.samples import build_samples
 from losh.evaluate.annotated_frames import score_samples
 from losh.evaluate.main_scores import ABSENT_SAMPLES
@@ -35,13 +36,18 @@ class Protocol(ABC):
             _say(setup, f"{name}: nothing to score, all its expressions are of the split train")
             return Result()
         splits = held_out.groupby("split", sort=False)
-        if not (self.by_split or (self.own_data and splits.ngroups > 1)):
-            return _with_mask_metrics(self.score(setup, held_out, name))
-        parts = {split: self.score(setup, rows, f"{name} {split}") for split, rows in splits}
-        for split, part in parts.items():
-            part.rows = [replace(row, split=split) for row in part.rows]
-        metrics = {split: part.metrics for split, part in parts.items() if part.metrics}
-        return _with_mask_metrics(Result.joined(parts.values(), metrics))
+        if self.by_split or (self.own_data and splits.ngroups > 1):
+            parts = {split: self.score(setup, rows, f"{name} {split}") for split, rows in splits}
+            for split, part in parts.items():
+                part.rows = [replace(row, split=split) for row in part.rows]
+            metrics = {split: part.metrics for split, part in parts.items() if part.metrics}
+            result = Result.joined(parts.values(), metrics)
+        else:
+            result = self.score(setup, held_out, name)
+        _add_mask_metrics(result)
+        if count := sum(row.is_absent for row in result.rows):
+            result.metrics[ABSENT_SAMPLES] = count
+        return result
 
     @abstractmethod
     def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
@@ -54,13 +60,6 @@ class AnnotatedFrames(Protocol):
 
     windows: bool = True
     """A frame comes with the window around it; False for pictures."""
-
-    def score_dataset(self, setup: ModelSetup, expressions: pd.DataFrame, name: str) -> Result:
-        """See Protocol. The samples whose object is absent are counted."""
-        result = super().score_dataset(setup, expressions, name)
-        if count := sum(row.is_absent for row in result.rows):
-            result.metrics[ABSENT_SAMPLES] = count
-        return result
 
     def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol. Windows of another length than the network's are refused."""
@@ -90,16 +89,13 @@ class WholeVideos(Protocol):
         return self.scorer(setup, expressions[stored]) if stored.any() else Result()
 
 
-WHOLE_VIDEOS = {
-    "davis": score_davis,
-    "youtube_vos": score_youtube_vos,
-    "mevis": score_youtube_vos,
-}
 PUBLISHED: dict[str, Protocol] = {
     "a2d": AnnotatedFrames(),
     # The published number is the overall IoU of each split (ReferFormer's evaluation).
     "refcoco": AnnotatedFrames(windows=False, by_split=True),
-    **{name: WholeVideos(scorer) for name, scorer in WHOLE_VIDEOS.items()},
+    "davis": WholeVideos(score_davis),
+    "youtube_vos": WholeVideos(score_youtube_vos),
+    "mevis": WholeVideos(score_youtube_vos),
 }
 
 
@@ -117,7 +113,7 @@ def protocol_of(index: dict[str, Any], whole_videos: bool = False) -> Protocol:
     return replace(protocol, own_data=True)
 
 
-def _with_mask_metrics(result: Result) -> Result:
+def _add_mask_metrics(result: Result) -> None:
     """Add the means of `MASK_METRICS` beside the other scores: by split, where those are."""
     splits = {row.split for row in result.rows} & result.metrics.keys()
     for scores in [result.metrics[split] for split in splits] or [result.metrics]:
@@ -126,9 +122,8 @@ def _with_mask_metrics(result: Result) -> Result:
         result.metrics[split] |= mean_metrics([x.metrics for x in result.rows if x.split == split])
     if not splits:
         result.metrics |= mean_metrics([row.metrics for row in result.rows])
-    return result
 
 
 def _say(setup: ModelSetup, text: str) -> None:
     if setup.processes.is_main:
-        print(f"evaluate {text}")
+        say_status(f"evaluate {text}")

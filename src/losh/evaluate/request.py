@@ -4,8 +4,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import pandas as pd
-
 from losh.core.params import ZeroShotParams
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import resolve_in_repo
@@ -13,7 +11,6 @@ from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.hub import PREFIX, model_identity, snapshot
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.precision import pick_precision
-from losh.data.clips.samples import read_expressions
 from losh.evaluate.identity import shared_identity
 from losh.evaluate.mask_files import masks_digest
 from losh.evaluate.protocols import protocol_of
@@ -61,10 +58,6 @@ class Request:
         given = self.config.get(GIVEN_MASKS)
         return resolve_in_repo(Path(given["path"])) if given else None
 
-    def expressions(self, data: DatasetSetup) -> pd.DataFrame:
-        """Read the dataset's sentences with their short texts."""
-        return read_expressions(data.root / "short_text" / f"{data.name}.csv")
-
     def segmenter(self, data: DatasetSetup) -> Segmenter:
         """Load the model."""
         options = Options.of(
@@ -88,12 +81,8 @@ class Request:
         if self.masks:  # how their files are named is told from all videos and sentences together
             tables = data.store.root / "index.json", data.root / "short_text" / f"{data.name}.csv"
             fills_gaps = params.on_error == "skip"
-            return [
-                shared,
-                masks_digest(self.masks, self.scratch),
-                [*map(content_digest, tables)],
-                fills_gaps,
-            ]
+            masks = masks_digest(self.masks, self.scratch)
+            return [shared, masks, [*map(content_digest, tables)], fills_gaps]
         names = [name for config in configs for name in _tokenizer_of(config)]
         settings = None
         if kind_of(self.model, params).runs_tool:

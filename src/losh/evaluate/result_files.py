@@ -13,7 +13,6 @@ import pandas as pd
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import write_csv, write_json
 from losh.core.runtime.spreadsheets import write_table
-from losh.data.clips.samples import read_expressions
 from losh.data.sample_digest import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
@@ -35,29 +34,29 @@ from losh.evaluate.subset import subset_marks
 from losh.inference.cached_features import UncachedSize
 
 
-def scores_of(setup: DatasetSetup, result: Result, name: str) -> dict[str, Any]:
+def scores_of(setup: DatasetSetup, result: Result) -> dict[str, Any]:
     """Return a result's scores, with the marks that a reader must know of."""
     for why in result.skipped[:10]:
         print(f"skipped: {why}")
     count = sum(row.overlap is not None for row in result.rows)
     scores = result.metrics | {"samples": count, "skipped": len(result.skipped)}
-    scores |= _marks(setup, result.rows) | subset_marks(setup, result, name)
+    scores |= _marks(setup, result.rows) | subset_marks(setup, result)
     as_in_papers = scores.get("davis_unsupervised", {}).get("mean", scores)
     if beside := [
-        f"{title} {100 * ours:.1f} here, {100 * published[name]:.1f} published"
+        f"{title} {100 * ours:.1f} here, {100 * published[setup.name]:.1f} published"
         for title, published, ours in (
             ("mAP", setup.params.published_map, scores.get("map_all_queries")),
             ("J&F", setup.params.published_j_and_f, as_in_papers.get("j_and_f")),
         )
-        if published and name in published and ours is not None
+        if published and setup.name in published and ours is not None
     ]:
         scores[PUBLISHED] = "; ".join(beside)
     return scores
 
 
-def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) -> dict[str, Any]:
-    """Write the scores, tables, plots and pictures of dataset `name`; return the scores."""
-    scores = scores_of(setup, result, name)
+def write_result(setup: DatasetSetup, result: Result, metrics: Path) -> dict[str, Any]:
+    """Write the scores, tables, plots and pictures of a dataset; return the scores."""
+    name, scores = setup.name, scores_of(setup, result)
     overlaps = [row.overlap for row in result.rows if row.overlap is not None]
     scores["scored_samples"] = _name_scored(setup.store, result.rows)
     table = setup.out / "expressions.csv"
@@ -111,7 +110,7 @@ def _model_labels(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, s
     """Say which scored sentences of a user's folder have a model's masks as their truth."""
     if not setup.store.traits.has_own_labels:
         return {}
-    table = read_expressions(setup.root / "short_text" / f"{setup.store.root.name}.csv")
+    table = setup.expressions()
     scored = table[table["video"].isin({row.video for row in rows})]
     if not (makers := [name for name in scored.get("made_by", ()) if name]):
         return {}

@@ -5,8 +5,11 @@ import zipfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import Any
+
+from pydantic import TypeAdapter
 
 from losh.core.reuse.items import read_item, row_of, write_item
 from losh.core.reuse.store import shared_items
@@ -25,6 +28,7 @@ _OUTPUTS = """
 """All that our code writes into data/evaluate/D, but for hidden files."""
 _ADDED, _LOWERED = "added_file", "lowered"
 """Marks of a folder whose parts a clean run might not repeat. It is kept only until a success."""
+_adapter = cache(TypeAdapter[Any])
 
 
 @dataclass
@@ -55,14 +59,16 @@ class FinishedParts:
     reused: int = field(default=0, init=False)
     """How many of them it has read."""
 
-    def read(self, key: Any, fits: Callable[[Any], bool] = lambda _: True) -> Part | None:
-        """Return a part by its key of JSON values; None if it is missing, damaged or unfit."""
+    def read(
+        self, key: Any, kind: Any = Any, fits: Callable[[Any], bool] = lambda _: True
+    ) -> Part | None:
+        """Return a part, with values of type `kind`; None if it is missing, damaged or unfit."""
         if self.folder is None:
             return None
         item = self.folder / f"{fingerprint(key)}.zip"
         if (kept := read_item(item, by_contents=True)) is None or not fits(kept["values"]):
             return None
-        part = Part(kept["values"])
+        part = Part(_adapter(kind).validate_python(kept["values"]))
         if kept["has_masks"]:
             with zipfile.ZipFile(item) as archive:
                 part.masks = {name: archive.read(name) for name in archive.namelist()}

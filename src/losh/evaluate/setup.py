@@ -7,22 +7,22 @@ from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
-import numpy as np
+import pandas as pd
 
-from losh.core.media.masks import Areas, Rle
+from losh.core.media.masks import Rle
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
 from losh.core.runtime.distributed import Processes
-from losh.data.clips.samples import Sample
-from losh.evaluate.average_precision import Queries
+from losh.core.runtime.hashes import fingerprint
+from losh.core.runtime.progress import Progress
+from losh.data.clips.samples import Sample, read_expressions
+from losh.evaluate.identity import OF_SCORES, truth_identity
 from losh.evaluate.masks import MaskSource
 from losh.evaluate.predicting import ModelMasks
 from losh.evaluate.score_cache import FinishedParts
 from losh.inference.segmenter import Segmenter
 
 STREAMS = ("long", "short")
-_SHOWN = ("shown", "of_outcome", "first", "worst")
-"""The fields of `ExpressionRow` that hold a `ShownMask`."""
 DIGITS = 4
 """Decimals of the scores in metrics/: more would be noise in `dvc metrics diff`."""
 
@@ -37,8 +37,13 @@ class ShownMask:
     """The mask that is scored."""
     streams: dict[str, Rle]
     """The masks of the streams `long` and `short` alone; empty where there is one stream."""
-    sample: Sample | None = None
-    """The predicted sample; None where the whole video was predicted."""
+
+
+@dataclass(frozen=True)
+class ShownSample(ShownMask):
+    """The masks of an annotated frame that was predicted by itself, and not with its video."""
+
+    sample: Sample
 
 
 @dataclass(frozen=True)
@@ -135,45 +140,6 @@ class ExpressionRow:
         frame = -1 if self.frame is None else self.frame
         return self.video, self.expression_set, self.expression_id, frame
 
-    def as_json(self) -> dict[str, Any]:
-        """Return the fields as JSON values for `FinishedParts`, without `ShownMask.sample`."""
-        masks = {name: getattr(self, name) for name in _SHOWN}
-        return vars(self) | {k: [m.frame, m.scored, m.streams] for k, m in masks.items() if m}
-
-    @classmethod
-    def from_json(cls, values: dict[str, Any], sample: Sample | None = None) -> ExpressionRow:
-        """Undo `as_json`."""
-        values = dict(values)
-        for name in filter(values.get, _SHOWN):
-            frame, scored, streams = values[name]
-            values[name] = ShownMask(frame, scored, streams, sample)
-        return cls(**values)
-
-
-@dataclass(frozen=True)
-class ScoredSample:
-    """The scores of one annotated frame, from which the dataset's scores are computed."""
-
-    row: ExpressionRow
-    queries: Queries
-    areas: dict[str, Areas]
-    """The model or a trivial baseline -> intersection and union of its mask with the true one."""
-    single_frame: float | None
-    """Expected IoU of the best single-frame guess; None if unknown."""
-
-    def as_json(self) -> list[Any]:
-        """Return all fields for `FinishedParts`."""
-        queries = self.queries.scores, self.queries.ious, self.queries.is_absent
-        return [self.row.as_json(), queries, self.areas, self.single_frame]
-
-    @classmethod
-    def from_json(cls, values: list[Any], sample: Sample) -> ScoredSample:
-        """Undo `as_json`."""
-        row, (scores, ious, is_absent), *others = values
-        queries = Queries(np.array(scores), np.array(ious), is_absent)
-        row |= {"expression_set": sample.expression_set}  # it only groups the scores
-        return cls(ExpressionRow.from_json(row, sample), queries, *others)
-
 
 @dataclass
 class Result:
@@ -218,6 +184,10 @@ class DatasetSetup:
         """The dataset's: a2d, youtube_vos, davis, refcoco or mevis."""
         return self.store.index["protocol"]
 
+    def expressions(self) -> pd.DataFrame:
+        """Read the dataset's sentences with their short texts."""
+        return read_expressions(self.root / "short_text" / f"{self.name}.csv")
+
     def with_masks(self, masks: MaskSource, finished: FinishedParts) -> ModelSetup:
         """Return the setup that scores masks on this dataset."""
         values = {one.name: getattr(self, one.name) for one in fields(DatasetSetup)}
@@ -240,6 +210,17 @@ class ModelSetup(DatasetSetup):
     def model(self) -> Segmenter | None:
         """The one that predicts the masks; None if they are given."""
         return self.masks.model
+
+    def identity(self, video: str) -> str:
+        """Digest what decides a video's scores, besides its sentences and the model's folder."""
+        # `out`: an edited metric may write files there, which scores of another place would lack.
+        settings = self.params.model_dump(include=OF_SCORES), self.finished.out
+        return fingerprint(truth_identity(self.store, video), self.masks.identity(video), settings)
+
+    def progress(self, unit: str, total: int, done: int = 0) -> Progress:
+        """Return a bar that only the main process shows."""
+        title, hidden = f"evaluate {self.store.index['name']}", not self.processes.is_main
+        return Progress(desc=title, total=total, initial=done, unit=unit, disable=hidden)
 
     def named_streams(self, masks: list[Rle]) -> dict[str, Rle]:
         """Name the streams' masks for pictures; empty without pictures, and with one stream."""

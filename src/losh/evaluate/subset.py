@@ -4,7 +4,6 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.files import read_json, write_json
-from losh.data.clips.samples import read_expressions
 from losh.data.datasets.sources import MISSING
 from losh.data.sample_digest import LEFT_OUT, left_out
 from losh.evaluate.main_scores import SUBMISSION, SUBSET, main_scores
@@ -13,9 +12,9 @@ from losh.evaluate.setup import DatasetSetup, Result
 from losh.evaluate.videos import SERVER_SPLITS
 
 
-def subset_marks(setup: DatasetSetup, result: Result, name: str) -> dict[str, str]:
+def subset_marks(setup: DatasetSetup, result: Result) -> dict[str, str]:
     """Say what was not scored, trained on or submitted: missing and skipped videos."""
-    marks = _submission_mark(setup, result, name)
+    name, marks = setup.name, _submission_mark(setup, result)
     if marks and all(row.overlap is None for row in result.rows):
         return marks
     parts = [f"{len(result.skipped)} sample(s) skipped"] if result.skipped else []
@@ -26,10 +25,10 @@ def subset_marks(setup: DatasetSetup, result: Result, name: str) -> dict[str, st
     return marks | ({SUBSET: ", ".join(parts)} if parts else {})
 
 
-def _submission_mark(setup: DatasetSetup, result: Result, name: str) -> dict[str, str]:
+def _submission_mark(setup: DatasetSetup, result: Result) -> dict[str, str]:
     if not (setup.out / SUBMISSION_ZIP).is_file():
         return {}
-    table = read_expressions(setup.root / "short_text" / f"{name}.csv")
+    name, table = setup.name, setup.expressions()
     only, missing = SERVER_SPLITS[setup.protocol], setup.store.index.get(MISSING, {})
     splits = {only} if only else {*table["split"], *missing} - {"train"}
     lacking = {*table["video"][table["split"].isin(splits)]} - {row.video for row in result.rows}

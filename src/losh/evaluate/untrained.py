@@ -26,12 +26,13 @@ class Untrained:
         """Take what is shown of a result."""
         return cls(result.metrics, {row.key: (row.quality, _shown(row)) for row in result.rows})
 
-    def beside(self, trained: list[ExpressionRow]) -> dict[str, Any]:
-        """Return the metrics. A split of which only a sample was scored says so.
+    def add_to(self, result: Result) -> None:
+        """Give the trained model's result the section `untrained`, if anything was scored.
 
-        It gets the number of those `sampled_videos`, and the trained model's J&F in them.
+        A split of which only a sample was scored gets the number of those `sampled_videos`, and
+        the trained model's J&F in them.
         """
-        metrics, trained = dict(self.metrics), [row for row in trained if row.overlap is not None]
+        metrics, trained = dict(self.metrics), [x for x in result.rows if x.overlap is not None]
         for split in {row.split for row in trained if row.key not in self.rows}:
             if rows := [row for row in trained if row.split == split and row.key in self.rows]:
                 sample = {
@@ -39,12 +40,8 @@ class Untrained:
                     "trained_j_and_f": fmean(row.quality for row in rows),
                 }
                 metrics |= {split: metrics[split] | sample} if split in metrics else sample
-        return metrics
-
-    def add_to(self, trained: Result) -> None:
-        """Give a result the section `untrained`, if anything was scored."""
         if self.metrics:
-            trained.metrics["untrained"] = self.beside(trained.rows)
+            result.metrics["untrained"] = metrics
 
 
 @contextmanager

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import zipfile
 from dataclasses import dataclass, field, replace
-from itertools import compress
 from statistics import fmean
 from typing import Any
 
@@ -12,21 +11,20 @@ import numpy as np
 import pandas as pd
 
 from losh.core.media.j_and_f import JF, Outlined, outlined, outlined_areas, outlined_j_and_f
-from losh.core.media.masks import Areas, Rle, area, decode, encode_mask, iou
-from losh.core.media.overlap import Overlap
+from losh.core.media.masks import Areas, Rle, area, decode, encode_mask
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import add_to_zip
+from losh.errors import NotFinite, UserError
 from losh.evaluate.davis import UnsupervisedVideo, mean_scores
-from losh.evaluate.diagnostics import is_right_code
-from losh.evaluate.instances import InstanceCounts
+from losh.evaluate.diagnostics import is_right_object
+from losh.evaluate.instances import Counts, count_objects
 from losh.evaluate.mask_files import MaskNames, label_png, mask_png
 from losh.evaluate.mask_metrics import mean_metrics, measure_mask
-from losh.evaluate.masks import FrameMask, VideoMasks
+from losh.evaluate.masks import FrameMask
 from losh.evaluate.oracles import trivial_objects
-from losh.evaluate.outcomes import FirstOutlines
+from losh.evaluate.outcomes import outcome, outline_ious
 from losh.evaluate.score_cache import Part
 from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, ShownMask
-from losh.evaluate.shards import VideoShard
 
 
 class _Annotation:
@@ -53,122 +51,138 @@ class _Annotation:
 
 
 @dataclass
-class _Track:
-    """An expression and its scores in the frames so far."""
+class _Frame:
+    """An expression's scores in one annotated frame."""
 
-    row: Any
-    """A row of the table of expressions."""
-    scores: list[float] = field(default_factory=list)
-    """The model's confidence in every frame."""
-    jfs: list[JF] = field(default_factory=list)
-    """J and F in each annotated frame."""
-    moments: list[tuple[bool, bool]] = field(default_factory=list)
-    """In each annotated frame: (the object is visible, a mask is predicted)."""
-    metrics: list[dict[str, float]] = field(default_factory=list)
-    gaps: int = 0
-    refusal: str = ""
-    shown: ShownMask | None = None
-    outlines: FirstOutlines | None = None
-    start: ShownMask | None = None
-    """With `outlines`: the mask where the track starts."""
-    first: ShownMask | None = None
-    worst: ShownMask | None = None
-    frames: list[int] = field(default_factory=list)
-    """The annotated ones."""
-    ious: list[float] = field(default_factory=list)
-    choices: list[bool] = field(default_factory=list)
-    """With `overlap`: the IoU where the object is visible, and `is_right_object` where known."""
-    trivial: dict[str, list[tuple[JF, Areas]]] = field(default_factory=dict)
-    """With `overlap`: each trivial predictor's scores in each annotated frame."""
+    shown: ShownMask
+    jf: JF
+    is_visible: bool
+    is_predicted: bool
+    metrics: dict[str, float]
+    middle: ShownMask | None = None
+    """In the frame that the report shows: the masks with those of the streams."""
+    first_iou: float | None = None
+    best_iou: float | None = None
+    """See `outline_ious`."""
+    areas: Areas | None = None
+    is_right: bool | None = None
+    """Both of a user's video, where the object is visible; see `is_right_object`."""
+    counts: Counts | None = None
+    trivial: dict[str, tuple[JF, Areas]] = field(default_factory=dict)
+
+
+@dataclass
+class VideoScores:
+    """The scores of a video's expressions, and what a protocol pools over all videos."""
+
+    rows: list[ExpressionRow] = field(default_factory=list)
+    areas: dict[str, Areas] = field(default_factory=dict)
+    """Of a user's video: each expression in each frame that shows its object."""
+    counts: list[Counts] = field(default_factory=list)
+    """Of each plural sentence in each frame, if the model keeps its objects apart."""
+    objects: list[JF] = field(default_factory=list)
+    """Of DAVIS's objects, from the label maps."""
 
 
 @dataclass
 class VideoScorer:
-    """Scores expressions over whole videos by J and F, and fills the collectors that are given."""
+    """Scores expressions over whole videos by J and F, with what a protocol adds to them."""
 
     setup: ModelSetup
     submission: zipfile.ZipFile | None = None
     """Gets the masks of every frame for the expressions that are `submitted`."""
-    overlap: Overlap | None = None
-    """Gets the intersection and union of each frame that shows the object."""
-    objects: list[tuple[str, JF]] | None = None
-    """Gets the scores of DAVIS's objects, each with its expression set."""
+    label_maps: bool = False
+    """Whether DAVIS's label maps are scored too."""
     explains: bool = False
-    """Whether rows get their video's number of objects and, from `FirstOutlines`, their kind."""
-    instances: InstanceCounts | None = None
-    """Counts the matched, missed and false objects of each annotated frame."""
+    """Whether rows get their video's number of objects, and their `outcome`."""
+    own_data: bool = False
+    """Whether frames get their IoU, their right object and the trivial predictors' scores."""
+    plurals: frozenset[str] = frozenset()
+    """The sentences whose objects are counted one by one."""
 
-    def score(self, expressions: pd.DataFrame) -> Result:
-        """Score each video; return a row per expression, without the dataset's scores.
+    def score(self, expressions: pd.DataFrame) -> tuple[Result, list[VideoScores]]:
+        """Score this process's videos, each once per expression set, unless their scores are kept.
+
+        Returns:
+            Of all processes: a row per expression, without the dataset's scores; and the videos.
 
         Raises:
             UserError: a video's stored frames or masks cannot be read. With on_error `skip`, its
                 expressions are listed in `skipped` instead, and neither scored nor submitted.
         """
+        setup, videos, skipped = self.setup, list[VideoScores](), list[str]()
         objects = expressions.groupby("video")["instance"].nunique() if self.explains else {}
-        shard, scored = VideoShard(self.setup, expressions), list[ExpressionRow]()
-        counted = self.instances.sentences if self.instances else ()
-        for rows, part in shard.scored(self._score_video, counted):
-            scored += [replace(x, objects=objects.get(x.video)) for x in self._collect(part, rows)]
-        return shard.gather(scored)
+        # A user's sets only group the scores. A model may weigh a video's sentences together.
+        sets = expressions["expression_set"]
+        sets = pd.Series("", sets.index) if setup.store.traits.has_own_labels else sets
+        groups = [*expressions.groupby([sets, "video"])]
+        share = groups[setup.processes.rank :: setup.processes.world]
+        with setup.progress("video", len(share)) as bar:
+            for (name, video), table in share:
+                try:
+                    scores = self._kept_or_scored(name, video, table)
+                except UserError as error:
+                    if setup.params.on_error != "skip" or isinstance(error, NotFinite):
+                        raise
+                    ids = table["expression_id"]
+                    skipped += [f"{video}, expression {name} {one}: {error}" for one in ids]
+                else:
+                    rows = [  # the sets may have changed since the scores were kept
+                        replace(row, expression_set=own, objects=objects.get(video))
+                        for row, own in zip(scores.rows, table["expression_set"], strict=True)
+                    ]
+                    videos.append(replace(scores, rows=rows))
+                bar.update()
+        shares = setup.processes.gather((videos, skipped))
+        videos = [video for some, _ in shares for video in some]
+        rows = [row for video in videos for row in video.rows]
+        return Result({}, rows, [why for _, some in shares for why in some]), videos
 
-    def _score_video(self, video: str, expressions: pd.DataFrame) -> Part:
-        masks = self.setup.masks.of_video(video, expressions, self.objects is not None)
-        return _OneVideo(self, video, [*expressions.itertuples()]).score(masks)
-
-    def _collect(self, part: Part, rows: list[Any]) -> list[ExpressionRow]:
-        """Add a video's result to the collectors; return its scored rows."""
+    def _kept_or_scored(self, expression_set: str, video: str, table: pd.DataFrame) -> VideoScores:
+        """Return a video's scores, and add its masks to the submission."""
+        asked = table.drop(columns=["expression_set", "made_by"], errors="ignore")
+        key = [self.setup.identity(video), expression_set, asked.to_dict("records")]
+        key += [text in self.plurals for text in table["text"]]  # other videos decide that too
+        if (part := self.setup.finished.read(key, VideoScores)) is None:
+            self.setup.finished.write(key, part := self._score_video(video, table))
         if self.submission is not None:
-            names = MaskNames(self.setup.store.index)
-            submitted = {names.folder + names.expression(row) for row in rows if row.submitted}
+            names, rows = MaskNames(self.setup.store.index), table.itertuples()
+            folders = {names.folder + names.expression(row) for row in rows if row.submitted}
             for name, data in part.masks.items():
-                if name.rpartition("/")[0] in submitted:
+                if name.rpartition("/")[0] in folders:
                     add_to_zip(self.submission, name, data)
-        if self.overlap is not None:
-            self.overlap.merge(Overlap(part.values["areas"]))
-        if self.objects is not None:
-            self.objects += [(rows[0].expression_set, (j, f)) for j, f in part.values["objects"]]
-        if self.instances is not None:
-            self.instances.count(*part.values["instances"])
-        return [  # a folder's sets only group the scores, so they may have changed since
-            ExpressionRow.from_json(values | {"expression_set": row.expression_set})
-            for row, values in zip(rows, part.values["rows"], strict=True)
-        ]
+        return part.values
 
+    def _score_video(self, video: str, table: pd.DataFrame) -> Part:
+        """Score all of a video's rows together; the true masks of a frame are read once."""
+        setup, rows = self.setup, [*table.itertuples()]
+        masks = setup.masks.of_video(video, table, self.label_maps)
+        names, annotated = MaskNames(setup.store.index), {*setup.store.videos[video]["annotated"]}
+        scores, pngs, tracks = VideoScores(), dict[str, bytes](), [list[_Frame]() for _ in rows]
+        for t, of_frame in masks.frames.items():
+            truth = _Annotation(setup.store, video, t) if t in annotated else None
+            for row, found, track in zip(rows, of_frame, tracks, strict=True):
+                if setup.params.write_masks or (self.submission and row.submitted):
+                    pngs[names.folder + names.mask(row, t)] = mask_png(decode(found.mask))
+                if truth and row.instance:
+                    track.append(frame := self._score_frame(row, t, found, truth))
+                    scores.counts += [frame.counts] if frame.counts else []
+                    if frame.areas:
+                        scores.areas[f"{video}/{row.expression_id}/{t}"] = frame.areas
+        for number, (row, track) in enumerate(zip(rows, tracks, strict=True)):
+            summary = _row_of(row, [of_frame[number] for of_frame in masks.frames.values()], track)
+            if masks.scores_zero:
+                summary = replace(summary, j=0.0, f=0.0, j_and_f=0.0, t_iou=0.0, v_iou=0.0)
+            scores.rows.append(replace(_with_outcome(summary, track), **vars(masks.cost)))
+        if masks.labels:
+            scores.objects = self._score_labels(rows[0], masks.labels, masks.most_labels, pngs)
+        return Part(scores, pngs)
 
-class _OneVideo:
-    """A video with its own collectors, so that one that is skipped changes no score."""
-
-    def __init__(self, scorer: VideoScorer, video: str, rows: list[Any]) -> None:
-        self.scorer, self.setup, self.video, self.rows = scorer, scorer.setup, video, rows
-        self.names, self.masks = MaskNames(self.setup.store.index), dict[str, bytes]()
-        self.overlap = Overlap()
-        self.instances = InstanceCounts(
-            scorer.instances.sentences if scorer.instances else frozenset()
-        )
-
-    def score(self, masks: VideoMasks) -> Part:
-        """Score all rows together; the true masks of a frame are read once."""
-        store, video, tracks = self.setup.store, self.video, [*map(_Track, self.rows)]
-        annotated = {*store.videos[video]["annotated"]}
-        for t, found in masks.frames.items():
-            truth = _Annotation(store, video, t) if t in annotated else None
-            for track, mask in zip(tracks, found, strict=True):
-                self._score_frame(t, track, mask, truth)
-        rows = [replace(_row_of(video, track), **vars(masks.cost)) for track in tracks]
-        if masks.scores_zero:
-            rows = [replace(row, j=0.0, f=0.0, j_and_f=0.0, t_iou=0.0, v_iou=0.0) for row in rows]
-        scores = {
-            "rows": [row.as_json() for row in rows],
-            "areas": self.overlap.areas,
-            "objects": self._score_labels(masks.labels, masks.most_labels) if masks.labels else [],
-            "instances": [self.instances.matched, self.instances.missed, self.instances.false],
-        }
-        return Part(scores, self.masks)
-
-    def _score_labels(self, maps: dict[int, dict[int, Rle]], most: int) -> list[JF]:
-        """Score DAVIS's label maps, and keep their PNGs if masks are wanted."""
-        store, video = self.setup.store, self.video
+    def _score_labels(
+        self, row: Any, maps: dict[int, dict[int, Rle]], most: int, pngs: dict[str, bytes]
+    ) -> list[JF]:
+        """Score DAVIS's label maps of a row's set; add them to `pngs` if masks are wanted."""
+        store, video = self.setup.store, row.video
         first = store.benchmark_annotation(video, min(maps))
         davis = UnsupervisedVideo(most, [name for name, mask in first.items() if mask.any()])
         for t, codes in maps.items():
@@ -177,95 +191,92 @@ class _OneVideo:
             for label, code in codes.items():
                 labels[decode(code)] = label
             if self.setup.params.write_masks:
-                name = self.names.label_map(self.rows[0].expression_set, video, t)
-                self.masks[name] = label_png(labels)
+                name = MaskNames(store.index).label_map(row.expression_set, video, t)
+                pngs[name] = label_png(labels)
             davis.add(labels, np.stack([*map(truth.mask, davis.instances)]), truth.void())
         return davis.scores()
 
-    def _score_frame(
-        self, t: int, track: _Track, found: FrameMask, truth: _Annotation | None
-    ) -> None:
-        row, index = track.row, self.setup.store.videos[self.video]
-        track.scores += [] if found.score is None else [found.score]
-        track.gaps, track.refusal = track.gaps + found.is_gap, found.refusal
-        if self.setup.params.write_masks or (self.scorer.submission and row.submitted):
-            self.masks[self.names.folder + self.names.mask(row, t)] = mask_png(decode(found.mask))
-        if truth is not None and row.instance:
-            true, void, annotated = truth.mask(row.instance), truth.void, index["annotated"]
-            predicted, shown = decode(found.mask), ShownMask(t, found.mask, {})
-            scored = predicted & ~void
-            track.jfs.append(outlined_j_and_f(outlined(scored), truth.outline(row.instance)))
-            track.frames.append(t)
-            where = f"video {self.video}, expression {row.expression_id}, frame {t}"
-            track.metrics.append(measure_mask(predicted, true, void, where))
-            track.moments.append((bool(true.any()), bool(predicted.any())))
-            members = index.get("unions", {}).get(row.instance, [row.instance])
-            self.instances.add(row.text, found.objects, truth.stored, members)
-            if self.scorer.overlap is not None and true.any():
-                name = f"{self.video}/{row.expression_id}/{t}"
-                self.overlap.add(name, scored, true & ~void)
-                track.ious.append(float(iou(*self.overlap.areas[name])))
-                right = is_right_code(encode_mask(scored), truth.stored.codes, row.instance)
-                track.choices += [] if right is None else [right]
-            if self.scorer.overlap is not None and self.setup.params.trivial:
-                chosen = trivial_objects(row.text, truth.areas, index.get("unions", {}))
-                for predictor, taken in chosen.items():
-                    track.trivial.setdefault(predictor, []).append(
-                        truth.compare(taken, row.instance)
-                    )
-            if t == annotated[len(annotated) // 2]:
-                track.shown = replace(shown, streams=self.setup.named_streams(found.streams))
-            track.first = track.first or shown
-            if min(track.jfs) is track.jfs[-1]:
-                track.worst = shown
-            if self.scorer.explains and found.outlines is not None:
-                track.outlines = track.outlines or FirstOutlines()
-                track.outlines.add(found, true, void)
-                track.start = shown if found.is_start else track.start
+    def _score_frame(self, row: Any, t: int, found: FrameMask, truth: _Annotation) -> _Frame:
+        index = self.setup.store.videos[row.video]
+        annotated, unions = index["annotated"], index.get("unions", {})
+        predicted, true, void = decode(found.mask), truth.mask(row.instance), truth.void
+        scored = predicted & ~void
+        pair = outlined(scored), truth.outline(row.instance)
+        where = f"video {row.video}, expression {row.expression_id}, frame {t}"
+        frame = _Frame(
+            ShownMask(t, found.mask, {}),
+            outlined_j_and_f(*pair),
+            is_visible=bool(true.any()),
+            is_predicted=bool(predicted.any()),
+            metrics=measure_mask(predicted, true, void, where),
+        )
+        if t == annotated[len(annotated) // 2]:
+            frame.middle = replace(frame.shown, streams=self.setup.named_streams(found.streams))
+        if self.explains and found.outlines is not None:
+            frame.first_iou, frame.best_iou = outline_ious(found, true, void)
+        if row.text in self.plurals and found.objects is not None:
+            meant = unions.get(row.instance, [row.instance])
+            frame.counts = count_objects(found.objects, truth.stored, meant)
+        if self.own_data and frame.is_visible:
+            frame.areas = outlined_areas(*pair)
+            frame.is_right = is_right_object(encode_mask(scored), truth.stored.codes, row.instance)
+        if self.own_data and self.setup.params.trivial:
+            chosen = trivial_objects(row.text, truth.areas, unions)
+            frame.trivial = {name: truth.compare(x, row.instance) for name, x in chosen.items()}
+        return frame
 
 
-def _row_of(video: str, track: _Track) -> ExpressionRow:
-    row, means = track.row, mean_scores(track.jfs) if track.jfs else {}
-    either, overlaps = sum(map(any, track.moments)), zip(track.jfs, track.moments, strict=True)
-    visible = [is_visible for is_visible, _ in track.moments]
-    outlines = track.outlines if means else None
-    kind = outlines.kind(means["j_and_f"]) if outlines else ""
+def _row_of(row: Any, found: list[FrameMask], frames: list[_Frame]) -> ExpressionRow:
+    """Sum up an expression, given all its masks and the scores of its annotated frames."""
+    means = mean_scores(one.jf for one in frames) if frames else {}
+    confidences = [one.score for one in found if one.score is not None]
+    either = sum(one.is_visible or one.is_predicted for one in frames)
+    both = [one.jf[0] for one in frames if one.is_visible and one.is_predicted]
+    ious = [one.jf[0] for one in frames if one.areas]
+    choices = [one.is_right for one in frames if one.is_right is not None]
     return ExpressionRow(
-        video,
+        row.video,
         row.expression_set,
         row.expression_id,
         row.instance,
         None,
-        len(track.jfs),
+        len(frames),
         row.text,
         row.short_text,
-        float(np.mean(track.scores)) if track.scores else None,
+        float(np.mean(confidences)) if confidences else None,
         j=means.get("j"),
         f=means.get("f"),
         j_and_f=means.get("j_and_f"),
-        kind=kind,
         split=row.split,
-        right_object=fmean(track.choices) if track.choices else None,
-        visible_frames=len(track.ious) or None,
-        visible_iou=fmean(track.ious) if track.ious else None,
-        first_iou=outlines.first_iou if outlines else None,
-        best_iou=outlines.best_iou if outlines else None,
-        missing_masks=track.gaps or None,
-        refused=track.refusal or None,
-        found=any(seen for _, seen in track.moments),
-        t_iou=sum(map(all, track.moments)) / either if either else 1.0,
-        v_iou=sum(j for (j, _), pair in overlaps if all(pair)) / either if either else 1.0,
-        metrics=mean_metrics(track.metrics),
-        shown=track.shown,
-        of_outcome=track.worst if kind in ("good", "lost") else track.start or track.worst,
-        first=track.first,
-        worst=track.worst,
-        over_time=[*zip(track.frames, (j for j, _ in track.jfs), visible, strict=True)],
+        right_object=fmean(choices) if choices else None,
+        visible_frames=len(ious) or None,
+        visible_iou=fmean(ious) if ious else None,
+        missing_masks=sum(one.is_gap for one in found) or None,
+        refused=next((one.refusal for one in found if one.refusal), None),
+        found=any(one.is_predicted for one in frames),
+        t_iou=len(both) / either if either else 1.0,
+        v_iou=sum(both) / either if either else 1.0,
+        metrics=mean_metrics([one.metrics for one in frames]),
+        shown=next((one.middle for one in frames if one.middle), None),
+        first=frames[0].shown if frames else None,
+        worst=min(frames, key=lambda one: one.jf).shown if frames else None,
+        over_time=[(one.shown.frame, one.jf[0], one.is_visible) for one in frames],
         trivial={
             name: {
-                "scores": mean_scores(jf for jf, _ in frames),
-                "areas": [areas for _, areas in compress(frames, visible)],
+                "scores": mean_scores(one.trivial[name][0] for one in frames),
+                "areas": [one.trivial[name][1] for one in frames if one.is_visible],
             }
-            for name, frames in track.trivial.items()
+            for name in (frames[0].trivial if frames else ())
         },
     )
+
+
+def _with_outcome(row: ExpressionRow, frames: list[_Frame]) -> ExpressionRow:
+    """Add what became of the sentence, if its model has candidates."""
+    if not (bests := [one.best_iou for one in frames if one.best_iou is not None]):
+        return row
+    starts = [(one.first_iou, one.shown) for one in frames if one.first_iou is not None]
+    first_iou, start = starts[-1] if starts else (0.0, row.worst)
+    kind = outcome(row.quality, first_iou, max(bests))
+    shown = row.worst if kind in ("good", "lost") else start
+    return replace(row, kind=kind, first_iou=first_iou, best_iou=max(bests), of_outcome=shown)

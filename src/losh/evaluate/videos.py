@@ -18,15 +18,11 @@ from losh.core.media.overlap import Overlap, a2d_scores
 from losh.core.runtime.files import atomic_write
 from losh.evaluate.davis import mean_scores
 from losh.evaluate.diagnostics import diagnostic_scores
-from losh.evaluate.instances import InstanceCounts
+from losh.evaluate.instances import object_scores, plural_sentences
 from losh.evaluate.main_scores import ASSUMED, NO_OBJECT
 from losh.evaluate.mask_files import SUBMISSION_ZIP, merge_submissions
 from losh.evaluate.oracles import OUTCOMES
-from losh.evaluate.setup import (
-    ExpressionRow,
-    ModelSetup,
-    Result,
-)
+from losh.evaluate.setup import ExpressionRow, ModelSetup, Result
 from losh.evaluate.video_scorer import VideoScorer
 
 IN_TIME = ("t_iou", "v_iou")
@@ -46,7 +42,7 @@ def score_youtube_vos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
     with atomic_write(parts[processes.rank]) as part, zipfile.ZipFile(part, "w") as archive:
         submitted = expressions["split"].isin([split] if split else expressions["split"])
         submitted &= setup.submits
-        result = VideoScorer(setup, archive).score(expressions.assign(submitted=submitted))
+        result, _ = VideoScorer(setup, archive).score(expressions.assign(submitted=submitted))
     processes.wait()
     scored = [row for row in result.rows if row.j is not None]
     if processes.is_main:
@@ -92,12 +88,9 @@ def score_davis(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
     `davis_unsupervised.mean.j_and_f`). `per_sentence` is the plain mean over the expressions of all
     sets, and apart over those of videos with one and with several objects.
     """
-    objects: list[tuple[str, JF]] = []
     has_maps = setup.masks.expect(expressions, label_maps=True)
-    scorer = VideoScorer(setup, objects=objects if has_maps else None, explains=True)
-    result = scorer.score(expressions)
-    objects = [one for part in setup.processes.gather(objects) for one in part]
-    if objects:
+    result, videos = VideoScorer(setup, label_maps=has_maps, explains=True).score(expressions)
+    if objects := [(one.rows[0].expression_set, jf) for one in videos for jf in one.objects]:
         result.metrics = {"davis_unsupervised": scores_by_set(objects)}
     elif not has_maps and setup.processes.is_main:
         print("note: davis_unsupervised is left out: it needs label maps, SET/VIDEO/FRAME.png")
@@ -151,18 +144,15 @@ def score_own_videos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
     scored object by object, if the model keeps them apart.
     """
     setup.masks.expect(expressions, label_maps=False)
-    overlap, pooled = Overlap(), Overlap()
-    instances = InstanceCounts.for_plurals(setup.store, expressions)
-    scorer = VideoScorer(setup, overlap=overlap, explains=True, instances=instances)
-    result = scorer.score(expressions)
-    for part in setup.processes.gather(overlap):
-        pooled.merge(part)
+    plurals = plural_sentences(setup.store, expressions)
+    scorer = VideoScorer(setup, explains=True, own_data=True, plurals=plurals)
+    result, videos = scorer.score(expressions)
     if scored := _scores(result.rows):
         result.metrics = mean_scores(jf for _, jf in scored) | _by_kind(result.rows)
-    if pooled.areas:
-        result.metrics |= pooled.scores()
+    if areas := {name: pair for one in videos for name, pair in one.areas.items()}:
+        result.metrics |= Overlap(areas).scores()
     result.metrics |= diagnostic_scores(result.rows) | _trivial_scores(result.rows)
-    result.metrics |= InstanceCounts.scores(setup.processes.gather(instances))
+    result.metrics |= object_scores([counts for one in videos for counts in one.counts])
     return result
 
 

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Protocol
 
 import numpy as np
 
-from losh.core.media.stores import FrameStore
+from losh.core.media.masks import encode_mask
+from losh.core.media.stores import Annotation, FrameStore
 from losh.core.media.videos import Size, StoredVideo
+from losh.core.runtime.hashes import fingerprint
 from losh.data.clips.samples import Sample
 from losh.errors import NotFinite, UserError
 from losh.inference.interface import PretrainedTracker, Tracker
@@ -53,25 +56,25 @@ class SampleSet:
     """Collects a line for each sample that cannot be read. None: such a sample is an error."""
     halved: list[int] = field(default_factory=list)
     """Collects each smaller batch size after running out of memory."""
-    _last: tuple[tuple[str, int], dict[str, np.ndarray]] | None = field(default=None, init=False)
 
-    def truths(self, sample: Sample) -> dict[str, np.ndarray]:
-        """Return the true masks of the sample's frame by instance; the last frame's are kept.
+    @cached_property
+    def texts_digest(self) -> str:
+        """Names the sentences that are encoded together, which decides last bits.
 
-        The sample's own instance is always among them, empty where the frame does not show it.
+        Empty where each is encoded alone (`Predictor.by_video`).
         """
-        key = sample.video, frame_of(sample)
-        if self._last is None or self._last[0] != key:
-            self._last = key, self.store.masks(*key)
-        masks = self._last[1]
-        if sample.instance in masks:
-            return masks
-        return masks | {sample.instance: self.store.annotation(*key).mask(sample.instance)}
+        texts = {text for one in self.samples for text in (one.long, one.short)}
+        return "" if self.store.traits.is_edited else fingerprint(sorted(texts))
+
+    def truths(self, sample: Sample) -> Annotation:
+        """Return the true masks of the sample's frame, always with one of its own instance."""
+        stored = self.store.annotation(sample.video, frame_of(sample))
+        own = stored.codes.get(sample.instance) or encode_mask(stored.mask(sample.instance))
+        return replace(stored, codes=stored.codes | {sample.instance: own})
 
     def size(self, sample: Sample) -> Size:
         """Return the size of the sample's annotation."""
-        height, width = self.truths(sample)[sample.instance].shape
-        return height, width
+        return self.store.annotation(sample.video, frame_of(sample)).size
 
     def by_video(self) -> list[list[Sample]]:
         """Return the samples of each video of this process."""

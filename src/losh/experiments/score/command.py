@@ -1,7 +1,5 @@
 """Score each model by the two steps of the stage evaluate, and show the comparison."""
 
-import io
-import re
 import sys
 from collections.abc import Sequence
 from contextlib import redirect_stdout
@@ -15,9 +13,10 @@ import pandas as pd
 from losh.core.media.stores import FrameStore
 from losh.core.params import FramesParams, Params, ShortTextParams
 from losh.core.params.zero_shot_models import MODELS
-from losh.core.reuse.dvc_files import STAGES, project_params
+from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.machine import keep_freed_memory, pick_device
+from losh.core.runtime.progress import without_status
 from losh.errors import UserError
 from losh.evaluate.bootstrap import read_table
 from losh.evaluate.evaluation import score_model
@@ -45,7 +44,11 @@ def score_models(
     keep_freed_memory()
     params, datasets = find_datasets(folder)
     comparisons: list[Comparison] = []
-    with TemporaryDirectory(prefix="losh-") as copies, redirect_stdout(_Notes()):
+    with (
+        TemporaryDirectory(prefix="losh-") as copies,
+        redirect_stdout(sys.stderr),
+        without_status(),
+    ):
         models = [find_candidate(name, Path(copies)) for name in dict.fromkeys(names)]
         for dataset in datasets:
             with dataset.opened() as has_masks:
@@ -95,7 +98,7 @@ def _score(
         with without_outputs(DatasetSetup(store, root, section, alone, root)) as data:
             setup, result = kind_of(model.path).part("scorer", score_model)(data, request)
             write_rows(table := data.out / "expressions.csv", result.rows)
-            run = Run(model, scores_of(setup, result, dataset.name), read_table(table))
+            run = Run(model, scores_of(setup, result), read_table(table))
         timed = {row.video: row for row in result.rows if row.seconds is not None}
         # The median, since the first video also loads the networks.
         run.seconds = pd.Series([row.seconds for row in timed.values()], dtype=float).median()
@@ -124,16 +127,3 @@ def _sections_of(config: dict[str, Any]) -> dict[str, Any]:
         "model": {**values.get("model", {}), "base": config.get("model", {}).get("base", "")},
         "train": {**values.get("train", {}), "fallback": FALLBACK in config},
     }
-
-
-class _Notes(io.TextIOBase):
-    """Passes lines on to stderr, except a stage's status, whose commands and paths are DVC's."""
-
-    _line = ""
-
-    def write(self, text: str) -> int:
-        *lines, self._line = (self._line + text).split("\n")
-        for line in lines:
-            if re.split("[@: ]", line)[0] not in STAGES:
-                print(line, file=sys.stderr)
-        return len(text)

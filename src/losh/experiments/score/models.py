@@ -13,6 +13,7 @@ from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.hub import PREFIX, model_file
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError
+from losh.evaluate.mask_files import MaskFiles
 from losh.experiments.model_file import experiment_model, note_hidden_experiment, revision_model
 from losh.networks.losh.checkpoint import read_model_file
 from losh.networks.losh.header import GIVEN_MASKS
@@ -89,8 +90,6 @@ def find_candidate(name: str, folder: Path) -> Candidate:
 
 
 def _masks(name: str) -> Candidate:
-    from losh.evaluate.mask_files import MaskFiles
-
     MaskFiles(Path(name))  # refuses what holds no masks, before any other model runs
     return Candidate(name, Path(name), {GIVEN_MASKS: {"path": name, "whole_videos": False}})
 

@@ -34,7 +34,7 @@ def score_with_fallback(data: DatasetSetup, request: Request) -> Scored:
     setup, result = score_masks(data, request, segmenter := request.segmenter(data))
     if not data.params.untrained:
         return setup, result
-    model, table = segmenter.tracker, request.expressions(data)
+    model, table = segmenter.tracker, data.expressions()
     assert isinstance(model, HeadWithFallback) and model.stored
     if (model.stored / UNTRAINED).is_file():  # train.fallback_clips
         table = table[[answers_file(model.stored, video).is_file() for video in table["video"]]]
