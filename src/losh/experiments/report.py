@@ -21,8 +21,8 @@ from losh.experiments.runs import cached_output, sample_table
 from losh.experiments.side_by_side import SideBySide
 from losh.report.dataset import Case
 from losh.report.earlier import ComparedRun
-from losh.report.page import HERE, LISTS, PAGE, evaluated_datasets, write_report
-from losh.report.provenance import Provenance
+from losh.report.page import LISTS, PAGE, evaluated_datasets, write_report
+from losh.report.provenance import Provenance, scores_file
 
 
 def write_comparison(
@@ -51,7 +51,7 @@ def write_comparison(
     for dataset in evaluated_datasets(params):
         ours, theirs = sample_table(dataset, "workspace"), sample_table(dataset, chosen.commit)
         if ours is not None and theirs is not None:
-            scores = read_json(HERE.scores_of(dataset), f"dvc repro evaluate@{dataset}")
+            scores = read_json(Path(scores_file(dataset)), f"dvc repro evaluate@{dataset}")
             tables[dataset] = ours, theirs
             paired[dataset] = paired_intervals(ours, theirs, flat(scores))
     cases = _side_by_side(chosen, tables, show)
@@ -95,10 +95,10 @@ def _side_by_side(
     cases, unknown, example = {}, list(show), ""
     provenances = Provenance(), Provenance(chosen.commit)
     for dataset, (ours, theirs) in tables.items():
-        path = HERE.data / "evaluate" / dataset / MASKS_ZIP
+        path = Path("data/evaluate") / dataset / MASKS_ZIP
         if not path.is_file() or any(one.outdated(dataset) for one in provenances):
             continue
-        masks, frames = cached_output(path, chosen.commit), HERE.data / "frames" / dataset
+        masks, frames = cached_output(path, chosen.commit), Path("data/frames") / dataset
         if masks is None or not (show or frames.is_dir()):
             continue
         both = SideBySide(FrameStore(frames), ours, theirs)
