@@ -157,7 +157,7 @@ def score_untrained(
     """Score a training's start or `request.part`, without outputs; experiments share the work."""
     title = f"by {request.part} alone" if request.part else "before training"
     with without_outputs(data) as plain:
-        return Untrained.of(score_masks(plain, request, model, expressions, title)[1])
+        return Untrained(score_masks(plain, request, model, expressions, title)[1])
 
 
 def _score_given(data: DatasetSetup, request: Request, path: Path) -> Scored:

@@ -3,28 +3,24 @@
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 from statistics import fmean
-from typing import Any
 
 from losh.core.media.masks import Rle
 from losh.evaluate.setup import DatasetSetup, ExpressionRow, Result
 
 
-@dataclass(frozen=True)
 class Untrained:
-    """The scores before training."""
+    """The scores before training: what is shown of their result.
 
-    metrics: dict[str, Any]
-    """As `Result.metrics`."""
-    rows: dict[tuple, tuple[float, Rle | None]]
-    """`ExpressionRow.key` -> its quality and, of whole videos, the mask that pictures show."""
+    Attributes:
+        rows: `ExpressionRow.key` -> its quality and, of whole videos, the mask that pictures show.
+    """
 
-    @classmethod
-    def of(cls, result: Result) -> "Untrained":
-        """Take what is shown of a result."""
-        return cls(result.metrics, {row.key: (row.quality, _shown(row)) for row in result.rows})
+    def __init__(self, result: Result) -> None:
+        self.metrics = result.metrics
+        self.rows = {row.key: (row.quality, _shown(row)) for row in result.rows}
 
     def add_to(self, result: Result) -> None:
         """Give the trained model's result the section `untrained`, if anything was scored.
