@@ -29,6 +29,8 @@ def shares(
 ) -> pd.DataFrame:
     """Measure each part's gradient on held-out training clips, with the weights of `params`.
 
+    Where none is held out, as in a folder with the split valid, all training clips count.
+
     Returns:
         A row per part (`Criterion.losses_by_part`). For the transformer with its heads, and for the
         backbone: `share`, the norm of the part's gradient as a part of the sum of all norms, and
