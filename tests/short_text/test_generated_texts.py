@@ -30,7 +30,7 @@ def parsed(raw, out, mode="subject_with_position", overrides=None):
 
 
 def remove_tagger(monkeypatch):
-    def refuse(cached):
+    def refuse(offline):
         raise UserError("spacy/en_core_web_sm cannot be fetched (no socksio)")
 
     monkeypatch.setattr(tagger, "find_tagger", lambda: None)
