@@ -31,7 +31,8 @@ def clip_of(number):
 
 def prepared(root, monkeypatch, steps=200, labelled=LABELLED, **changes):
     """Store a folder in root/data; return the parameters."""
-    clips = {f"v{n}": ((clip := clip_of(n)).frames, clip.objects) for n in range(0, 40, 5)}
+    # With a third of these clips, a processor's rounding decides whether false pixels remain.
+    clips = {f"v{n}": ((clip := clip_of(n)).frames, clip.objects) for n in range(0, 72, 3)}
     rows = [f"{name},{text},train,{one}" for name in clips for one, text in SHORT.items()]
     write_folder(root / "source", clips, rows, lambda _, t: t in labelled)
     monkeypatch.setenv("LOSH_D", str(root / "source"))
