@@ -1,5 +1,6 @@
 # `make` lists the targets. What follows ## beside a target is its line in that list.
-PYTHON ?= $(shell command -v python3.11 || echo python3)
+VERSION := $(shell cat $(dir $(MAKEFILE_LIST)).python-version)
+PYTHON ?= python$(VERSION)
 VENV := .venv
 export PATH := $(CURDIR)/$(VENV)/bin:$(PATH)
 export DVC_NO_ANALYTICS := 1
@@ -12,8 +13,9 @@ endif
 MOVED := $(shell [ -f $(VENV)/bin/losh ] && made=$$(sed -n '1,2s|^[^/]*\(/.*\)/bin/python.*|\1|p' \
 	$(VENV)/bin/losh) && [ -n "$$made" ] && ! [ "$$made/bin" -ef $(VENV)/bin ] && echo moved)
 INSTALL := $(VENV)/bin/python scripts/install.py$(if $(MOVED), --force-reinstall)
-INSTALL_LOCKED := $(INSTALL) --require-hashes -r
-COMPILE = uv pip compile pyproject.toml --quiet --universal --python-version 3.11 --generate-hashes \
+# ptlflow 0.4.2 runs on Python 3.14 but does not declare it, which stops pip (docs/install.md).
+INSTALL_LOCKED := PIP_IGNORE_REQUIRES_PYTHON=1 $(INSTALL) --require-hashes -r
+COMPILE = uv pip compile pyproject.toml --quiet --universal --python-version $(VERSION) --generate-hashes \
 	--no-header --no-annotate $(UPGRADE:%=--upgrade-package %)
 PYTEST := python -m pytest tests -n auto --dist loadfile --no-loadscope-reorder --durations=20
 
@@ -110,10 +112,10 @@ moved:
 	@echo "note: $(VENV) was made in another folder, and is installed again"
 
 $(VENV)/.installed: requirements.lock pyproject.toml $(MOVED)
-	@command -v $(PYTHON) >/dev/null || { echo "error: $(PYTHON) is not installed. Install Python 3.11 to 3.13, or name one: make PYTHON=python3.12" >&2; exit 1; }
-	@$(PYTHON) -c 'import sys; sys.exit(None if (3, 11) <= sys.version_info < (3, 14) else "error: Python 3.11 to 3.13 is needed, not " + sys.version.split()[0])'
+	@$(PYTHON) -V 2>&1 | grep -qF "Python $(VERSION)." || { echo "error: $(PYTHON) is missing, or is not Python $(VERSION). Install that, as by: uv python install $(VERSION), or name it: make PYTHON=PATH" >&2; exit 1; }
 	@echo "installing the packages into $(VENV); the first time, this downloads about 3 GB"
-	$(PYTHON) -m venv $(VENV)
+	@# venv would keep the interpreter of an environment that another Python made.
+	$(PYTHON) -m venv $(if $(wildcard $(VENV)/lib/python$(VERSION)),,--clear )$(VENV)
 	@rm -f $@ $(VENV)/.without-uv
 	$(VENV)/bin/python -m pip install --quiet$(if $(MOVED), --force-reinstall) --upgrade pip
 	$(INSTALL_LOCKED) requirements.lock

@@ -46,8 +46,8 @@ def _uv_settings(pip: dict[str, str]) -> tuple[list[str], dict[str, str]]:
     variables = {name: pip[key] for key in _VARIABLES if pip.get(key) for name in _VARIABLES[key]}
     if links := pip.get("find-links"):
         variables["UV_FIND_LINKS"] = ",".join(links.split())
-    # A further index may lack the locked version. The hashes decide what is accepted.
-    options = ["--no-config", "--system-certs", "--index-strategy", "unsafe-first-match"]
+    # A further index may lack the locked version, or its wheel. The hashes decide what is accepted.
+    options = ["--no-config", "--system-certs", "--index-strategy", "unsafe-best-match"]
     if pip.get("no-index", "").lower() in ("1", "true", "yes", "on"):
         options.append("--no-index")
     if "no-cache-dir" in pip or not _cache_shares_the_disk():
@@ -112,7 +112,7 @@ def _install(arguments: list[str]) -> int:
         try:
             _install_by_uv(arguments)
             return 0
-        except (subprocess.CalledProcessError, OSError, SyntaxError, ValueError):
+        except subprocess.CalledProcessError, OSError, SyntaxError, ValueError:
             print("note: uv failed, so pip installs the packages, which takes longer", flush=True)
             _UV_FAILED.touch()
     _begin_attempt()

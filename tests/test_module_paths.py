@@ -42,7 +42,7 @@ def exists(dotted):
         return True
     try:
         resolve_name(dotted)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return False
     return True
 

@@ -50,7 +50,7 @@ def inner_definitions():
 def is_inner_name(dotted):
     try:
         resolve_name(dotted)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return False  # a file's name, or a module that the reader writes
     owner, _, member = dotted.rpartition(".")
     return dotted not in {*MODULES, *PROMISED} and member not in PROMISED.get(owner, ())

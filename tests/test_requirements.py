@@ -18,6 +18,11 @@ ENTRY = re.compile(
 )
 
 
+def test_the_package_requires_the_python_that_make_takes():
+    version = LOCK.with_name(".python-version").read_text().strip()
+    assert re.fullmatch(r"3\.\d+", version) and PROJECT["requires-python"] == f">={version}"
+
+
 @pytest.mark.parametrize("lock", [LOCK, LOWEST])
 def test_every_line_is_a_version_with_hashes(lock):
     text = lock.read_text()

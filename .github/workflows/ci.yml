@@ -26,9 +26,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-python@v5
         with:
-          python-version: | # the last is the default; the weekly tier also needs 3.13
-            3.13
-            3.11
+          python-version-file: .python-version
       - run: .ci/run
         env:
           CI_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}

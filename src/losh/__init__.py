@@ -10,9 +10,9 @@ import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-if sys.version_info < (3, 11):  # noqa: UP036  (DVC starts a stage with any `python` on PATH)
+if sys.version_info < (3, 14):  # DVC starts a stage with any `python` on PATH
     sys.exit(
-        f"error: {sys.executable} is older than Python 3.11. Put LoSh's environment first on PATH, "
+        f"error: {sys.executable} is older than Python 3.14. Put LoSh's environment first on PATH, "
         "as `source .venv/bin/activate` does (docs/install.md)"
     )
 

@@ -61,7 +61,7 @@ def main(arguments: list[str] | None = None) -> None:
     except typer.TyperException as error:
         message = error.format_message().replace("Value error, ", "")
         raise UserError(f"losh: {message}", "See `losh COMMAND --help`") from None
-    except (KeyboardInterrupt, typer.Abort):
+    except KeyboardInterrupt, typer.Abort:
         raise SystemExit(SIGNALLED + signal.SIGINT) from None
     except BrokenPipeError:  # `losh ... | head`
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -10,10 +10,8 @@ import traceback
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
-P = ParamSpec("P")
-R = TypeVar("R")
 Settings = dict[str, Any]
 """Values of params.yaml by their dotted keys."""
 OUT_OF_MEMORY = re.compile(
@@ -198,6 +196,6 @@ def one_line_errors() -> Iterator[None]:
         raise SystemExit(1) from None
 
 
-def friendly(main: Callable[P, R]) -> Callable[P, R]:
+def friendly[**P, R](main: Callable[P, R]) -> Callable[P, R]:
     """Decorate an entry point with `one_line_errors`."""
     return one_line_errors()(main)

@@ -7,7 +7,7 @@ imported when it is asked for, so that no stage loads or watches the code of ano
 from dataclasses import dataclass, field
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import Literal, Protocol, TypeVar, cast, runtime_checkable
+from typing import Literal, Protocol, cast, runtime_checkable
 
 from losh.core.params import Params
 from losh.core.params.zero_shot_models import MODELS
@@ -27,7 +27,6 @@ Part = Literal[
     "scorer",  # evaluate
     "subject_table",  # report, and `losh summary`
 ]
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True)
@@ -36,7 +35,7 @@ class ModelKind:
 
     parts: dict[Part, str] = field(default_factory=dict)
 
-    def part(self, name: Part, of_a_network: _T) -> _T:
+    def part[T](self, name: Part, of_a_network: T) -> T:
         """Return this kind's function or class, which is called like that of a network."""
         return resolve_name(self.parts[name]) if name in self.parts else of_a_network
 

@@ -10,6 +10,8 @@ from fixtures.repository import ROOT
 from losh import commands
 from losh.commands import doctor
 
+VERSION = (ROOT / ".python-version").read_text().strip()
+
 
 @pytest.fixture
 def clone(tmp_path, monkeypatch):
@@ -49,6 +51,22 @@ def test_make_installs_a_copied_or_moved_environment_again(clone, head):
     copy = shutil.copytree(clone, clone.with_name("copy"))
     assert "--force-reinstall --no-deps -e ." in planned(copy)
     assert "--force-reinstall --no-deps -e ." in planned(clone.rename(clone.with_name("moved")))
+
+
+@pytest.mark.parametrize(("made_by", "is_replaced"), [("3.11", True), (VERSION, False)])
+def test_make_replaces_only_an_environment_of_another_python(clone, made_by, is_replaced):
+    (clone / f".venv/lib/python{made_by}").mkdir(parents=True)
+    command = ["make", "--dry-run", "-f", ROOT / "Makefile", "install"]
+    planned = subprocess.check_output(command, cwd=clone, text=True)
+    assert f"python{VERSION} -m venv {'--clear ' * is_replaced}.venv" in planned
+
+
+@pytest.mark.parametrize("python", ["./absent", "echo Python 3.99.0"])
+def test_make_refuses_another_python_before_it_touches_the_environment(clone, python):
+    command = ["make", "-f", ROOT / "Makefile", "install", f"PYTHON={python}"]
+    done = subprocess.run(command, cwd=clone, capture_output=True, text=True)
+    assert done.returncode and f"not Python {VERSION}" in done.stderr and not done.stdout
+    assert (clone / ".venv/bin").is_dir()
 
 
 def test_doctor_advises_no_second_installation_and_knows_a_read_only_tmp(clone, monkeypatch):

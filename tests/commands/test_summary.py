@@ -44,7 +44,8 @@ def test_several_splits_are_a_table(shown):
 def test_the_scores_before_training_are_beside_each_split(brief, shown):
     lines, page = shown(SPLITS | UNTRAINED, brief)
     starts = ["test 0.8", "test, before training 0.6", "valid 0.7", "valid, before training 0.5"]
-    assert all(map(str.startswith, lines[3:7], starts)) and "untrained" not in str(lines)
+    assert all(map(str.startswith, lines[3:7], starts, strict=True))
+    assert "untrained" not in str(lines)
     top, below = page.split("</table>", 1)
     cells = Page(top).text
     assert cells[cells.index("J&F (test)") :] == [

@@ -106,9 +106,9 @@ def test_the_second_pass_predicts_only_what_the_first_has_not(parts, monkeypatch
 
     kept = logits([1, 1, 1, 1])
     assert len(runs) == 3
-    assert all(map(torch.equal, logits([0, 1, 1, 1]), kept)) and len(runs) == 4
+    assert all(map(torch.equal, logits([0, 1, 1, 1]), kept, strict=True)) and len(runs) == 4
     monkeypatch.setattr(first_pass, "MOST_BYTES", 0)
-    assert all(map(torch.equal, logits([1, 1, 1, 1]), kept)) and len(runs) == 6
+    assert all(map(torch.equal, logits([1, 1, 1, 1]), kept, strict=True)) and len(runs) == 6
 
 
 def test_a_video_that_becomes_shorter_is_an_error(parts):

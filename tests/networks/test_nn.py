@@ -120,7 +120,8 @@ def test_a_hook_for_torchs_attention_gets_its_maps_and_changes_no_result():
             lambda _, x, k: (x, {"need_weights": True}), with_kwargs=True
         )
         part.register_forward_hook(lambda _, x, out: maps.append(out[1]))
-    assert all(map(partial(torch.allclose, atol=1e-4), block(*streams, short_pad=pad), expected))
+    found = block(*streams, short_pad=pad)
+    assert all(map(partial(torch.allclose, atol=1e-4), found, expected, strict=True))
     assert [x.shape for x in maps] == [(3, 5, 5)] * 2 and not maps[0][..., 3:].any()
 
 

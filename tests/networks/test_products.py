@@ -68,7 +68,7 @@ def test_frozen_weights_checkpoints_and_second_derivatives():
 
     assert_close(gradients(fast, x, slope), gradients(plain, x, slope))
     again = gradients(fast, x, lambda *call: checkpoint(*call, use_reentrant=False))
-    assert all(map(torch.equal, again, gradients(fast, x)))
+    assert all(map(torch.equal, again, gradients(fast, x), strict=True))
     for network in (plain, fast):
         network[0].weight.requires_grad_(False)
     assert_close(gradients(fast, x), gradients(plain, x))

@@ -148,7 +148,7 @@ def test_muon_takes_the_wide_linear_layers_that_have_no_rate_of_their_own():
     for weight in weights:
         weight.grad = torch.randn_like(weight)
     optimizer.step()
-    assert not any(map(torch.equal, before, weights))
+    assert not any(map(torch.equal, before, weights, strict=True))
 
 
 def test_the_rate_depends_on_step_and_epoch_alone():

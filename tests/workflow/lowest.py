@@ -13,6 +13,7 @@ from fixtures.repository import ROOT
 
 LOCKS = ROOT / "tests/lowest.lock", ROOT / "tests/spacy_model.lock"
 ENTRY = re.compile(r"^([\w.-]+)==(\S+).*\n(?: +--hash.*\n)+", re.M)
+ALONE = "--no-deps", "--ignore-requires-python"
 OFFLINE = re.compile(r"connection broken|(failed|could not) .*connect|timed out|name resol", re.I)
 
 
@@ -39,15 +40,13 @@ def borrow(name, version, site):
 @contextmanager
 def lowest_python(folder):
     """Yield the environment's Python, and delete the folder afterwards."""
-    if sys.version_info[:2] != (3, 11):
-        pytest.skip("the lowest versions have wheels for Python 3.11 only")
     try:
         venv.create(folder, symlinks=True)
         python, (site,) = folder / "bin/python", folder.glob("lib/*/site-packages")
         entries = [entry for lock in LOCKS for entry in ENTRY.finditer(lock.read_text())]
         rest = folder / "rest.lock"
         rest.write_text("".join(e[0] for e in entries if not borrow(e[1], e[2], site)))
-        install(python, "-r", rest, "--require-hashes", "--no-deps")
+        install(python, "-r", rest, "--require-hashes", *ALONE)
         install(python, "pytest")
         yield python
     finally:
@@ -56,11 +55,10 @@ def lowest_python(folder):
 
 @contextmanager
 def newest_python(folder, wheel):
-    """Yield Python 3.13 with what pip takes for the wheel today, without spaCy's model."""
-    found = shutil.which("python3.13")
-    if not found or subprocess.run([found, "-m", "venv", "--without-pip", folder]).returncode:
-        pytest.skip("python3.13 is not on PATH")
+    """Yield a Python with what the manual's pip commands take today, without spaCy's model."""
     try:
+        venv.create(folder, symlinks=True)
+        install(folder / "bin/python", *ALONE, "ptlflow")
         install(folder / "bin/python", wheel, "pytest")
         yield folder / "bin/python"
     finally:

@@ -88,7 +88,7 @@ def _score_items(predictor: Predictor, clips: Any) -> dict[str, float]:
         if item.truths is None:
             raise UserError("a clip to score has no masks", "Give them to the ClipMaker")
         shown = item.truths.any((2, 3))
-        areas += [*map(areas_of, _masks(predictor, item)[shown], item.truths[shown])]
+        areas += [*map(areas_of, _masks(predictor, item)[shown], item.truths[shown], strict=True)]
     if not areas:
         raise UserError("there is nothing to score", "Give clips whose masks show an object")
     return a2d_scores(areas)

@@ -88,7 +88,7 @@ class Added:
             return Version(digest, {self.path.name: (digest, self._in_cache(digest))})
         try:
             listed = json.loads(self._in_cache(digest).read_bytes())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return Version(digest, None)
         return Version(
             digest, {one["relpath"]: (one["md5"], self._in_cache(one["md5"])) for one in listed}

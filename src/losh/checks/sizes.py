@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import av
 
@@ -46,7 +46,6 @@ from losh.train.features.plan import (
     wanted_frames,
 )
 
-Item = TypeVar("Item")
 SAMPLED = 24
 """Videos of a split whose first frame is read."""
 PNG_BYTES, JPEG_BYTES = 1.45, 0.3
@@ -276,7 +275,7 @@ def _own_folder(root: Path, frames: FramesParams) -> _Survey:
     return _Survey("youtube_vos" if is_dense else "a2d", videos)
 
 
-def _sampled(videos: Sequence[Item], measure: Callable[[Item], _Typical]) -> list[_Typical]:
+def _sampled[Item](videos: Sequence[Item], measure: Callable[[Item], _Typical]) -> list[_Typical]:
     """Measure evenly spaced videos, which then stand for all."""
     found = []
     for place in _spread(min(SAMPLED, len(videos)), len(videos)):

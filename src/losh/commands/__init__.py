@@ -40,7 +40,7 @@ def warn_of_other_code() -> None:
         return  # `pip install .` of this very code
     print(
         f"warning: this command runs the code in {PACKAGE}, and not this clone's. Run `make "
-        "install` and `source .venv/bin/activate` here, or `pip install -e .`",
+        "install` and `source .venv/bin/activate` here, or `uv pip install -e .`",
         file=sys.stderr,
     )
 

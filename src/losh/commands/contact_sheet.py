@@ -65,7 +65,7 @@ def _is_sheet(path: Path) -> bool:
     try:
         with open_image(path) as image:
             return image.width == WIDTH
-    except (OSError, SyntaxError, ValueError, UserError):
+    except OSError, SyntaxError, ValueError, UserError:
         return False
 
 

@@ -209,7 +209,7 @@ def _dataset_names(here: Path) -> list[str]:
         from losh.core.configuration import read_yaml  # its packages may be the missing ones
 
         return list(read_yaml(here / "params.yaml")["datasets"])
-    except (ImportError, OSError, TypeError, KeyError, UserError):
+    except ImportError, OSError, TypeError, KeyError, UserError:
         return []  # `dvc repro` says what is wrong with the file
 
 

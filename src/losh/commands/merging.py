@@ -15,7 +15,7 @@ def merged(name: str, theirs: bytes, ours: bytes) -> tuple[bytes, str] | None:
             return _graph(theirs.decode("utf-8-sig"), ours.decode()).encode(), "stages"
         if name in (".gitignore", ".dvcignore"):
             return _patterns(theirs.decode("utf-8-sig"), ours.decode()).encode(), "lines"
-    except (YAMLError, ValueError, TypeError, KeyError, AttributeError):  # not what it should be
+    except YAMLError, ValueError, TypeError, KeyError, AttributeError:  # not what it should be
         pass
     return None
 

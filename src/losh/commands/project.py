@@ -84,7 +84,7 @@ def read_record(folder: Path) -> dict[str, str]:
     """
     try:
         return dict(json.loads((folder / RECORD).read_bytes()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         raise UserError(
             f"{folder / RECORD} is missing or damaged",
             "Name a project that `losh init` made, or restore the file with git",

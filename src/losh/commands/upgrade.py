@@ -113,7 +113,7 @@ def rewrite(text: str, values: dict[str, Any]) -> str | None:
         edit(yaml.compose(text, yaml.SafeLoader), parse_yaml(text), values)
         edited = "\n".join(lines) + "\n"
         return edited if parse_yaml(edited) == values else None
-    except (yaml.YAMLError, YAMLError):
+    except yaml.YAMLError, YAMLError:
         return None
 
 

@@ -9,7 +9,7 @@ from functools import cache, lru_cache
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import ValidationError
 from pydantic_core import to_jsonable_python
@@ -26,7 +26,6 @@ from losh.migrations.parameters import translate
 
 _BASES = "losh.bases"
 """The package in which base pipelines are plugged in, one folder each."""
-_Section = TypeVar("_Section", bound=Section)
 
 
 def base_names() -> list[str]:
@@ -188,7 +187,7 @@ def _sections(raw: dict[str, Any], where: str) -> dict[str, Any]:
     return sections
 
 
-def _validated(schema: type[_Section], values: Any, where: str, section: str = "") -> _Section:
+def _validated[S: Section](schema: type[S], values: Any, where: str, section: str = "") -> S:
     try:
         return schema.model_validate(values)
     except ValidationError as error:

@@ -67,7 +67,7 @@ def with_values(values: dict[str, Any], changes: Mapping[str, Any]) -> dict[str,
             for name in parents:
                 part = part[int(name)] if isinstance(part, list) else part.setdefault(name, {})
             part[int(last) if isinstance(part, list) else last] = copy.deepcopy(value)
-        except (AttributeError, IndexError, TypeError, ValueError):
+        except AttributeError, IndexError, TypeError, ValueError:
             raise UserError(
                 f"{key} is no key of a section, and no item of a list",
                 "Set the whole value; the items of a list count from 0",

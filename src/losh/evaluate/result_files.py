@@ -39,7 +39,7 @@ def scores_of(setup: DatasetSetup, result: Result) -> dict[str, Any]:
     for why in result.skipped[:10]:
         print(f"skipped: {why}")
     count = sum(row.overlap is not None for row in result.rows)
-    scores = result.metrics | {"samples": count, "skipped": len(result.skipped)}
+    scores: dict[str, Any] = result.metrics | {"samples": count, "skipped": len(result.skipped)}
     scores |= _marks(setup, result.rows) | subset_marks(setup, result)
     as_in_papers = scores.get("davis_unsupervised", {}).get("mean", scores)
     if beside := [

@@ -33,7 +33,7 @@ def read_run_lengths(path: Path) -> dict[str, Any]:
                         codes[f"{video}/{expression}/{stem}.png"] = code
     except json.JSONDecodeError as error:
         raise UserError(f"{path} is not valid JSON ({error})", "Write it with json.dump") from None
-    except (OSError, ValueError, TypeError, KeyError, AttributeError):
+    except OSError, ValueError, TypeError, KeyError, AttributeError:
         codes = {}
     if not codes:
         raise UserError(
@@ -57,7 +57,7 @@ def decode_run_lengths(code: Any, size: tuple[int, int], name: str) -> np.ndarra
                 "Save the masks at the annotation's size",
             )
         return mask_of_code({"size": [*map(int, size)], "counts": counts})
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         raise UserError(
             f"{name} has run lengths that do not fill its frame", "Encode it with pycocotools"
         ) from None

@@ -172,7 +172,7 @@ def cached_output(path: Path, rev: str) -> bytes | None:
 
     try:  # DVC takes a revision's paths from git's root
         return dvc.api.read(Path(project_prefix(), path).as_posix(), rev=rev, mode="rb")
-    except (DvcException, SCMError, DataIndexError, OSError):
+    except DvcException, SCMError, DataIndexError, OSError:
         return None
 
 

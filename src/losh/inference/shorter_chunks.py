@@ -2,17 +2,14 @@
 
 import gc
 from collections.abc import Callable
-from typing import TypeVar
 
 import torch
 
 from losh.errors import is_out_of_memory
 from losh.inference.interface import ChunkedTracker, Tracker
 
-T = TypeVar("T")
 
-
-def within_memory(
+def within_memory[T](
     work: Callable[[Tracker], T], tracker: Tracker, frames: int
 ) -> tuple[T, int | None]:
     """Call `work` on one video; whenever memory runs out, call it again with half the chunk.

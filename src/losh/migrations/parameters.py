@@ -82,7 +82,7 @@ def _consistency_is_idle(train: dict[str, Any]) -> bool:
     try:
         frozen = max(train["consistency"]["levels"]) < train["backbone_frozen_stages"]
         return frozen or train["backbone_learning_rate"] == 0
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return False
 
 

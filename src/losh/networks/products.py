@@ -7,7 +7,7 @@ choice depends on the processor and on shapes, never on a timing, so a run repea
 from functools import cache, reduce
 from itertools import product
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import torch
 import torch.nn.functional as F
@@ -22,10 +22,8 @@ BLOCK = 4096
 LEAST_KEYS, QUERIES = 1024, 512
 """Keys from which attention is worth it, and queries whose scores fit a processor's cache."""
 
-Network = TypeVar("Network", bound=nn.Module)
 
-
-def with_fast_products(network: Network, few_shapes: bool = False) -> Network:
+def with_fast_products[Network: nn.Module](network: Network, few_shapes: bool = False) -> Network:
     """Give a wide network `Linear` and `PointwiseConv` for its plain layers; return it.
 
     The layers stay the same objects, with their parameters, names and hooks.

@@ -70,7 +70,7 @@ class Case:
         """Its sentence's IoU over time; empty for a single frame, and up to 0.17.0."""
         if len(points := self.about.get("over_time", ())) < 2:
             return Markup()
-        shown = {self.about["frame"], *(tile.get("frame") for tile, _ in self.tiles)}
+        shown: set[Any] = {self.about["frame"], *(tile.get("frame") for tile, _ in self.tiles)}
         return time_chart(points, shown, set(self.about["absent"]))
 
 

@@ -4,7 +4,6 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 import torch
 
@@ -34,7 +33,6 @@ from losh.train.step import TrainingBatch, TrainingStep
 
 NAMED = 10
 """Held-out videos of a dataset that are printed; train.json has all of them."""
-_Result = TypeVar("_Result")
 
 
 class ClipTraining(TrainingTask):
@@ -121,7 +119,7 @@ class ClipTraining(TrainingTask):
                 print(f"warning: this epoch has no validation scores: {error.what}", flush=True)
             return {}
 
-    def without_overflow(self, run: Callable[[Predictor], _Result]) -> _Result:
+    def without_overflow[Result](self, run: Callable[[Predictor], Result]) -> Result:
         """Run a validation, and again in float32 if half precision is not finite."""
         try:
             return run(predictor := self.predictor)

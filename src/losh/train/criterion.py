@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Self, TypeVar
+from typing import Self
 
 import torch
 from scipy.optimize import linear_sum_assignment
@@ -35,7 +35,6 @@ _ABSENT = 0.5
 _EMPTY = -2.0
 """The logit below which the loss `absent` leaves a pixel alone. Were it pushed further, a network
 that cannot yet tell absence would empty all masks, and the Dice loss could not bring them back."""
-_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True)
@@ -294,11 +293,11 @@ class Criterion:
         return losses
 
 
-def _kept(losses: Callable[[], _Result]) -> _Result:
+def _kept[Result](losses: Callable[[], Result]) -> Result:
     return losses()
 
 
-def _recomputed(losses: Callable[[], _Result]) -> _Result:
+def _recomputed[Result](losses: Callable[[], Result]) -> Result:
     """Compute losses, and again in the backward pass: they would keep ten copies of the masks."""
     return checkpoint(losses, use_reentrant=False, preserve_rng_state=False)
 

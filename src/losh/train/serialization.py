@@ -113,7 +113,8 @@ def unpack(packed: Packed, there: Any, device: torch.device) -> Any:
     items, longest = content if name == "deque" else (content, None)
     earlier = dict(enumerate(old or ()))
     value = [unpack(item, earlier.get(i), device) for i, item in enumerate(items)]
-    if in_place and isinstance(old, tuple) and len(old) == len(value) and all(map(is_, old, value)):
+    is_same = len(earlier) == len(value) and all(map(is_, earlier.values(), value, strict=True))
+    if in_place and isinstance(old, tuple) and is_same:
         return old
     if not (in_place and isinstance(old, list | set | deque)):
         return deque(value, longest) if name == "deque" else _LISTS[name](value)

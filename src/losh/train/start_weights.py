@@ -276,7 +276,7 @@ def _require_fitting_parameters(
     """Refuse differences that the weights' shapes would not show."""
     try:
         changes = _changes(config, params)
-    except (KeyError, TypeError, AttributeError):
+    except KeyError, TypeError, AttributeError:
         raise UserError(f"train.start_from: {path} holds no network", "Name another") from None
     for key, values in changes.items():
         if params.train.start.is_embedded and not key.startswith("model."):

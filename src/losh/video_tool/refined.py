@@ -47,7 +47,7 @@ class RefiningTracker:
             for i, found in enumerate(objects):
                 rough[i].append(encode(found.mask(size)))
                 scores[i].append(found.score)
-        prompts = list(map(confident_prompts, rough, scores))
+        prompts = list(map(confident_prompts, rough, scores, strict=True))
         tracked = iter(tracker.track([given for given in prompts if given], repairs=False))
         masks = [next(tracked) if given else [None] * video.count for given in prompts]
         for t, frame in enumerate(video.frames()):

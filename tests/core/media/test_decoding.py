@@ -30,7 +30,7 @@ def write_video(path, slots, codec="mjpeg", pixels="yuvj420p", last=1, options=N
     with av.open(str(path), "w") as container:
         container.metadata["title"] = "cafe"
         stream = container.add_stream(codec, rate=25, options=options)
-        stream.height, stream.width, stream.pix_fmt = 48, 64, pixels
+        stream.cctx.height, stream.cctx.width, stream.cctx.pix_fmt = 48, 64, pixels
         packets = []
         for slot in slots:
             frame = av.VideoFrame.from_ndarray(noise.integers(0, 255, (48, 64, 4), "u1"), "rgba")

@@ -24,7 +24,9 @@ def test_the_picture_is_one_of_its_copies_at_any_place():
         [place] = [t for t, frame in enumerate(frames) if np.array_equal(frame, PICTURE)]
         assert len(frames) == len(masks) == 5 and masks[place] is MASKS
         places.add(place)
-        assert all(map(np.array_equal, frames, made(seed)[0])), "it follows from the seed"
+        assert all(map(np.array_equal, frames, made(seed)[0], strict=True)), (
+            "it follows from the seed"
+        )
     assert len(places) > 2
 
 

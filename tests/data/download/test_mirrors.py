@@ -35,7 +35,7 @@ def write_avi(pictures, path):
     path.parent.mkdir(parents=True, exist_ok=True)
     with av.open(str(path), "w") as file:
         stream = file.add_stream("mpeg4", rate=25)
-        stream.height, stream.width = image_size(pictures[0])
+        stream.cctx.height, stream.cctx.width = image_size(pictures[0])
         for picture in pictures:
             file.mux(stream.encode(av.VideoFrame.from_ndarray(read_image(picture), "rgb24")))
         file.mux(stream.encode())

@@ -37,8 +37,8 @@ def test_the_page_gets_playable_videos_masks_and_numbers(model, clip, tmp_path):
     for name, width in (("overlay.mp4", 80), ("streams.mp4", 3 * 480)):
         with av.open(str(tmp_path / name)) as video:
             stream = video.streams.video[0]
-            assert (stream.codec.name, stream.pix_fmt) == ("h264", "yuv420p")
-            assert stream.width == width and sum(1 for _ in video.decode(stream)) == 6
+            assert (stream.cctx.codec.name, stream.cctx.pix_fmt) == ("h264", "yuv420p")
+            assert stream.cctx.width == width and sum(1 for _ in video.decode(stream)) == 6
 
     found = list(model.stream(clip, SENTENCE, short="the square", streams=True))
     with zipfile.ZipFile(tmp_path / "masks.zip") as archive:

@@ -40,8 +40,8 @@ def write_clip(
     times = list(range(len(pictures))) if times is None else times
     with av.open(str(path), "w") as container:
         stream = container.add_stream("libx264", rate=25)
-        stream.height, stream.width = pictures[0].shape[:2]
-        stream.pix_fmt = "yuv420p"
+        stream.cctx.height, stream.cctx.width = pictures[0].shape[:2]
+        stream.cctx.pix_fmt = "yuv420p"
         stream.codec_context.time_base = time_base
         tone = container.add_stream(sound, rate=sample_rate) if sound else None
         for image, time in zip(pictures, times, strict=True):

@@ -61,7 +61,7 @@ def test_pixels_that_are_no_squares_are_made_square(tmp_path):
     path = tmp_path / "wide.mp4"
     with av.open(str(path), "w") as container:
         stream = container.add_stream("libx264", rate=25)
-        stream.height, stream.width, stream.pix_fmt = 32, 48, "yuv420p"
+        stream.cctx.height, stream.cctx.width, stream.cctx.pix_fmt = 32, 48, "yuv420p"
         stream.codec_context.sample_aspect_ratio = Fraction(4, 3)
         frame = av.VideoFrame.from_ndarray(picture(32, 48, 0), format="rgb24")
         container.mux([*stream.encode(frame), *stream.encode(None)])

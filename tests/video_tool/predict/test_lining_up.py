@@ -47,7 +47,7 @@ def filtered(name, main, second, options=None):
 def shape_of(path):
     with av.open(str(path)) as file:
         stream = file.streams.video[0]
-        return stream.height, stream.width, stream.sample_aspect_ratio or 1
+        return stream.cctx.height, stream.cctx.width, stream.sample_aspect_ratio or 1
 
 
 @pytest.mark.parametrize("ending", [".mov", ".webm"])

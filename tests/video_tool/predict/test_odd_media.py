@@ -51,7 +51,7 @@ def broadcast(name, codec, packets):
 
 def first_channel(name):
     with av.open(name) as file:
-        channels = file.streams.audio[0].layout.nb_channels
+        channels = file.streams.audio[0].cctx.layout.nb_channels
         return np.hstack([frame.to_ndarray()[0, ::channels] for frame in file.decode(audio=0)])
 
 

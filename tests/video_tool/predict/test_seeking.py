@@ -56,7 +56,7 @@ def write(folder, name, count=COUNT):
     path = folder / name
     with av.open(str(path), "w") as container:
         stream = container.add_stream(codec, rate=25, options=options)
-        stream.height, stream.width, stream.pix_fmt = 48, 64, pixels
+        stream.cctx.height, stream.cctx.width, stream.cctx.pix_fmt = 48, 64, pixels
         for t, image in enumerate(pictures(count)):
             frame = av.VideoFrame.from_ndarray(image * ("still" not in name), "rgb24")
             frame.pts = t + t * t // 20 * ("variable" in name) - 5 * ("edit_list" in name)

@@ -41,8 +41,9 @@ def test_any_player_shows_it(tmp_path):
             writer.write(frame.image, frame)
     with av.open(str(tmp_path / "out.mp4")) as container:
         stream = container.streams.video[0]
-        assert stream.codec_context.name == "h264" and stream.pix_fmt == "yuv420p"
-        assert (stream.height, stream.width) == (34, 48) and stream.average_rate == Fraction(25, 2)
+        assert stream.codec_context.name == "h264" and stream.cctx.pix_fmt == "yuv420p"
+        assert (stream.cctx.height, stream.cctx.width) == (34, 48)
+        assert stream.average_rate == Fraction(25, 2)
         assert float(stream.duration * stream.time_base) == pytest.approx(4 / 12.5)
     data = (tmp_path / "out.mp4").read_bytes()
     assert data.index(b"moov") < data.index(b"mdat")  # it begins to play before it is all there

@@ -119,7 +119,8 @@ def test_a_gpu_tracks_in_batches_and_finds_the_same(params):
         with encoder.register_forward_pre_hook(lambda _, given: batches.append(len(given[0]))):
             found = tracker.track(objects, repairs=False)
     assert batches == [BATCH, BATCH] and ours(gpu) == 4, gpu.waits
-    assert any(found[0]) and np.mean([*map(mask_iou, chain(*found), chain(*expected))]) > 0.98
+    assert any(found[0])
+    assert np.mean([*map(mask_iou, chain(*found), chain(*expected), strict=True)]) > 0.98
 
 
 def test_a_gpu_outlines_and_guards_as_a_cpu_does_and_still_encodes_in_batches(params):
@@ -132,7 +133,8 @@ def test_a_gpu_outlines_and_guards_as_a_cpu_does_and_still_encodes_in_batches(pa
         with encoder.register_forward_pre_hook(lambda _, given: batches.append(len(given[0]))):
             found = tracker.track(objects, repairs=False)
     assert batches[-2:] == [BATCH, BATCH]
-    assert any(found[0]) and np.mean([*map(mask_iou, chain(*found), chain(*expected))]) > 0.98
+    assert any(found[0])
+    assert np.mean([*map(mask_iou, chain(*found), chain(*expected), strict=True)]) > 0.98
 
 
 def test_a_gpu_outlines_boxes_together_and_finds_the_same(params):
@@ -175,7 +177,7 @@ def test_a_gpu_checks_its_masks_by_the_batch_and_goes_back_if_one_fails(
     with pretend_gpu("cuda") as gpu:
         (found,) = ShotTracker(CLIP, params, gpu.device).track(objects)
     assert [t for t, mask in enumerate(found) if not mask] == [doubted] * bool(doubted)
-    assert min(map(mask_iou, found, expected)) > 0.98
+    assert min(map(mask_iou, found, expected, strict=True)) > 0.98
     assert ours(gpu) == 2 * (3 + BATCH * bool(doubted)), gpu.waits
 
 

@@ -159,6 +159,7 @@ class SpatialDecoder(nn.Module):
         self.out = nn.Conv2d(widths[-1], out, 3, padding=1)
         for conv in [*self.convs, *self.adapters, self.out]:
             nn.init.kaiming_uniform_(conv.weight, a=1)
+            assert conv.bias is not None
             nn.init.zeros_(conv.bias)
 
     def forward(self, memory: Tensor, skips: Sequence[Tensor]) -> Tensor:

@@ -22,10 +22,6 @@ _WHOLE = {
 """FFmpeg's options to look for streams in the whole file, without keeping its packets."""
 _MERGE = {"merge_pmt_versions": "1"}
 """Go on with a transport stream's tracks where they get other numbers (PIDs)."""
-_ANY_TAGS: dict[str, Any] = (
-    {"metadata_errors": "ignore"} if av.__version__.startswith("18.") else {}
-)
-"""PyAV 18 refuses a file whose tags are not UTF-8. Later ones read it, and lack the argument."""
 
 
 class _Survey(NamedTuple):
@@ -36,9 +32,9 @@ class _Survey(NamedTuple):
 
 
 def open_container(path: Path, **options: Any) -> av.container.InputContainer:
-    """Open a file as `av.open` does, whatever the encoding of its tags."""
+    """Open a file as `av.open` does, and record that the stage read it."""
     note_read(path)
-    return av.open(str(path), "r", **options, **_ANY_TAGS)
+    return av.open(str(path), "r", **options)
 
 
 def open_media(path: Path) -> av.container.InputContainer:

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 
 import av
 import numpy as np
+from av.filter import Graph
 from av.sidedata.sidedata import Type as SideDataType
 from av.stream import Disposition
 from av.video.reformatter import ColorRange, VideoReformatter
@@ -128,7 +129,7 @@ def video_streams(container: av.container.InputContainer) -> list[av.VideoStream
     streams = (s for s in container.streams.video if not s.disposition & Disposition.attached_pic)
     return sorted(
         streams,
-        key=lambda s: (s.disposition & Disposition.default, s.width * s.height),
+        key=lambda s: (s.disposition & Disposition.default, s.cctx.width * s.cctx.height),
         reverse=True,
     )
 
@@ -152,7 +153,7 @@ def video_notes(path: Path) -> list[str]:
         if stream.codec_context.color_trc in HDR:
             notes.append(HDR_NOTE)
         if (videos := len(video_streams(container))) > 1:
-            size = f"{stream.width} x {stream.height}"
+            size = f"{stream.cctx.width} x {stream.cctx.height}"
             notes.append(f"holds {videos} videos: the one that players show is read, of {size}")
         notes += [note for kind, note in _LATE_NOTES.items() if kind in late_streams(container)]
         notes += [_MERGED_NOTE] if is_merged(container) else []
@@ -233,7 +234,7 @@ class VideoDecoder:
         self.name, self.advice = path, advice
         self.path = path.absolute()  # of a relative 10:20.mp4 ffmpeg takes "10:" for a protocol
         with self.open() as stream:
-            check_pixels(path, stream.height, stream.width)
+            check_pixels(path, stream.cctx.height, stream.cctx.width)
             self.codec = stream.codec_context.codec.canonical_name
             if self.codec in _OF_TEXT:
                 raise UserError(f"{path} is a text, not a video", advice)
@@ -260,7 +261,7 @@ class VideoDecoder:
             stream = shown_stream(container)
             if stream is None:
                 raise UserError(f"{self.name} holds no video stream", self.advice)
-            stream.thread_type = "AUTO"
+            stream.cctx.thread_type = "AUTO"
             try:
                 yield stream
             finally:
@@ -443,7 +444,7 @@ def read_indices(path: Path) -> np.ndarray:
                     "(`losh import-masks` converts the masks of annotation tools)"
                 )
             return np.asarray(image.convert("L") if image.mode == "1" else image)
-    except (OSError, SyntaxError, ValueError):
+    except OSError, SyntaxError, ValueError:
         raise damaged(f"{path} is missing or does not decode as an image") from None
 
 
@@ -474,7 +475,7 @@ def _without_unknown_side_data(frame: av.VideoFrame) -> Any:
 
     PyAV lists none if it meets one. FFmpeg also gives EXIF's orientation as a display matrix.
     """
-    graph = av.filter.Graph()
+    graph = Graph()
     unknown = set(range(SIDE_DATA_TYPES)) - {kind.value for kind in SideDataType}
     source = graph.add_buffer(
         width=frame.width, height=frame.height, format=frame.format, time_base=Fraction(1)

@@ -93,7 +93,8 @@ def _common(predicted: Outlined, true: Outlined) -> list[tuple[slice, ...]]:
     first = np.maximum(predicted.corner, true.corner)
     ends = (np.add(one.corner, one.mask.shape) for one in (predicted, true))
     last = np.maximum(np.minimum(*ends), first)
-    return [tuple(map(slice, first - one.corner, last - one.corner)) for one in (predicted, true)]
+    corners = predicted.corner, true.corner
+    return [tuple(map(slice, first - one, last - one, strict=True)) for one in corners]
 
 
 def outlined_areas(predicted: Outlined, true: Outlined) -> Areas:

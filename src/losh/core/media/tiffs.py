@@ -55,9 +55,8 @@ class Tiff:
 
     def __init__(self, path: Path, file: tifffile.TiffFile) -> None:
         self.path, self.notes = path, list[str]()
-        every: list[Any] = [
-            one for one in file.series if not one.keyframe.is_reduced
-        ] or file.series
+        series: list[Any] = [*file.series]
+        every = [one for one in series if not one.keyframe.is_reduced] or series
         first = every[0]
         self._file, self._page, self.dtype = file, first.keyframe, np.dtype(first.dtype)
         if self.dtype.kind == "c":
@@ -200,7 +199,7 @@ def _reading(path: Path) -> Iterator[list[str]]:
     logger.addFilter(keep)
     try:
         yield complaints
-    except (UserError, MemoryError):
+    except UserError, MemoryError:
         raise
     except Exception as error:  # each codec has its own
         what = f"{path} does not decode as an image ({first_line(error)})"

@@ -58,7 +58,7 @@ def measures_of(video: Video) -> dict[type, Any]:
     return getattr(video, "measures", {})
 
 
-def read_ahead(frames: Iterator[F], most: int) -> Generator[F]:
+def read_ahead[F: Picture](frames: Iterator[F], most: int) -> Generator[F]:
     """Yield frames, while a thread reads up to `most` later ones; its errors come in their turn.
 
     A caller that wants only the first frame starts no thread.

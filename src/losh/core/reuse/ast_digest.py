@@ -112,7 +112,7 @@ def program_text(source: bytes) -> str:
     """
     try:
         return _text(ast.parse(source).body)
-    except (SyntaxError, ValueError):  # importing it says so
+    except SyntaxError, ValueError:  # importing it says so
         return repr(source)
 
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from losh.core.dotted import as_edit, edits
 from losh.core.params import Section
@@ -26,9 +26,6 @@ class _Task(Protocol):
     @property
     def target(self) -> Path:
         """The item: the file in scratch/ that the task writes, named by all that decides it."""
-
-
-Task = TypeVar("Task", bound=_Task)
 
 
 class VideoCache:
@@ -57,7 +54,7 @@ class VideoCache:
             self.rows[item] = values
         return item in self.rows
 
-    def compute(
+    def compute[Task: _Task](
         self,
         work: Callable[[Sequence[Task]], Iterable[Any]],
         missing: Sequence[Task],
@@ -104,7 +101,7 @@ class VideoCache:
         note_output(self.folder, items.values())
 
 
-def _finish_items(
+def _finish_items[Task: _Task](
     work: Callable[[Sequence[Task]], Iterable[Any]],
     added: "_AddedFiles | None",
     tasks: Sequence[Task],

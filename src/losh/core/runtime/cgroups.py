@@ -47,5 +47,5 @@ def _numbers(folder: Path, *names: str) -> list[int]:
     """Return the numbers in some files; none if a file is missing or says "max"."""
     try:
         return [int(word) for name in names for word in (folder / name).read_text().split()]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import lru_cache
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 from safetensors import SafetensorError
@@ -23,7 +23,6 @@ ZIP_EPOCH = (1980, 1, 1, 0, 0, 0)
 """The earliest date of a zip entry: bytes must not depend on the clock."""
 LITTER = ("Thumbs.db", "desktop.ini", "__MACOSX")
 """What Windows and macOS leave in a folder that was only looked at or packed."""
-File = TypeVar("File")
 
 
 @contextmanager
@@ -170,7 +169,7 @@ def note_read(path: Path) -> None:
     sys.audit("open", os.fspath(path), "r", os.O_RDONLY)
 
 
-class OpenFiles(Generic[File]):
+class OpenFiles[File]:
     """Opens files when they are first read in a process, and keeps the last ones open.
 
     Safe in loader workers. A handle that crosses a fork would share its position with the parent
@@ -186,6 +185,6 @@ class OpenFiles(Generic[File]):
 
 
 @lru_cache(maxsize=32)  # enough for a batch, far below the limit on open files
-def _opened(files: OpenFiles[File], path: Path, process: int) -> File:
+def _opened[File](files: OpenFiles[File], path: Path, process: int) -> File:
     note_read(path)
     return files.opener(path)

@@ -49,7 +49,7 @@ def explained(name: str) -> Iterator[None]:
             f"{repository} requires accepting its licence",
             f"Accept it at https://huggingface.co/{repository}, then run `hf auth login`",
         ) from None
-    except (UserError, MemoryError):
+    except UserError, MemoryError:
         raise
     except Exception as error:  # Xet's are plain RuntimeErrors
         what = f"{name} cannot be fetched ({first_line(error)[:300]})"

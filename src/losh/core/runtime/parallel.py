@@ -21,7 +21,7 @@ from importlib.metadata import version
 from itertools import chain, cycle, islice
 from pathlib import Path
 from tempfile import NamedTemporaryFile
-from typing import Any, TypeVar
+from typing import Any
 
 import cv2
 
@@ -41,8 +41,6 @@ from losh.core.runtime.machine import (
 )
 from losh.errors import UserError, first_line
 
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 PART_SIZE = 8
 """Most items that a worker takes at once. Fewer are not worth the start of a process (1 to 2 s)."""
 MIN_PARTS = 64
@@ -74,7 +72,7 @@ class WorkerRequirements:
     """GB per process: limits the number of processes, but not below one per GPU."""
 
 
-def map_items(
+def map_items[Item, Result](
     work: Callable[[Item], Result],
     items: Sequence[Item],
     requirements: WorkerRequirements | None = None,
@@ -83,12 +81,12 @@ def map_items(
     return map_parts(partial(_one_by_one, work), items, requirements)
 
 
-def _one_by_one(work: Callable[[Item], Result], part: Sequence[Item]) -> list[Result]:
+def _one_by_one[Item, Result](work: Callable[[Item], Result], part: Sequence[Item]) -> list[Result]:
     return [work(item) for item in part]
 
 
 @contextmanager
-def map_parts(
+def map_parts[Item, Result](
     work: Callable[[Sequence[Item]], Sequence[Result]],
     items: Sequence[Item],
     requirements: WorkerRequirements | None = None,
@@ -215,7 +213,9 @@ def _on_cluster(address: str, needs: WorkerRequirements) -> Iterator[Callable[..
         run = partial(run_on_worker, Path.cwd(), Path(token.name), _versions(), _variables())
         resources = {"GPU": 1} if on_gpus else None
 
-        def map_(work: Callable[[Item], Result], parts: Sequence[Item]) -> Iterator[Result]:
+        def map_[Item, Result](
+            work: Callable[[Item], Result], parts: Sequence[Item]
+        ) -> Iterator[Result]:
             # As bytes: a worker imports nothing of ours before it has compared its code.
             task = partial(run, pickle.dumps(work))
             futures = client.map(task, parts, pure=False, resources=resources)

@@ -4,12 +4,10 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Any, TypeVar
-
-Item = TypeVar("Item")
+from typing import Any
 
 
-def read_ahead(items: Iterable[Item], size: int, wait: bool = True) -> Generator[Item]:
+def read_ahead[Item](items: Iterable[Item], size: int, wait: bool = True) -> Generator[Item]:
     """Yield the items in order while a thread makes up to `size` of them ready.
 
     Errors of the items are raised here. Closing the generator ends the thread.

@@ -3,9 +3,8 @@
 from collections.abc import Iterable, Iterator
 from contextvars import ContextVar
 from time import perf_counter
-from typing import Self, TypeVar
+from typing import Self
 
-T = TypeVar("T")
 _RUNNING: ContextVar["Stopwatch | None"] = ContextVar("stopwatch", default=None)
 
 
@@ -22,7 +21,7 @@ class Stopwatch:
         self.seconds += perf_counter() - self._start
         _RUNNING.reset(self._token)
 
-    def timing(self, items: Iterable[T]) -> Iterator[T]:
+    def timing[T](self, items: Iterable[T]) -> Iterator[T]:
         """Yield items, and time only their making."""
         rest = iter(items)
         while True:

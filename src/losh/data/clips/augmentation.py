@@ -8,7 +8,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from enum import IntEnum, unique
 from pathlib import Path
-from typing import TypeVar
 
 import cv2
 import numpy as np
@@ -40,7 +39,6 @@ NO_LIMIT = 1_000_000
 """px: the long side before a crop is not limited (published)."""
 Box = tuple[tuple[float, float], tuple[float, float]]
 """What a crop should contain: its first and last row, then columns, as fractions of the frame."""
-_Item = TypeVar("_Item")
 _FIXED_SIDE = re.compile(
     r"(?<![a-z])o\W{0,2}clock|\d\W?clock\b|\d ?[ap]m\b|\d:\d\d|\bat \d"
     r"|\b(?:left|right)(?:y|ies?|ists?)\b|\b(?:north|south)?(?:east|west)(?:most|wards?)?\b",
@@ -188,7 +186,7 @@ def _with_short_text(clip: LoadedClip, e: int, ambiguous_short: str) -> LoadedCl
     )
 
 
-def _with_item(items: Sequence[_Item], index: int, item: _Item) -> list[_Item]:
+def _with_item[Item](items: Sequence[Item], index: int, item: Item) -> list[Item]:
     return [*items[:index], item, *items[index + 1 :]]
 
 

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import zip_longest
 from types import TracebackType
+from typing import Any
 
 import numpy as np
 import torch
@@ -268,6 +269,7 @@ def make_batch(
     targets = []
     for clip in loaded:
         masks = copy_to(clip.masks, device)
+        fields: Any = clip.rows, clip.referred, clip.visible, clip.alike, clip.void, clip.boxes
         targets += [
             Targets(
                 masks if len(rows) == len(masks) else masks[rows],
@@ -277,9 +279,7 @@ def make_batch(
                 void=None if void is None else copy_to(void, device),
                 given_boxes=None if boxes is None else copy_to(boxes, device),
             )
-            for rows, referred, seen, alike, void, boxes in zip_longest(
-                clip.rows, clip.referred, clip.visible, clip.alike, clip.void, clip.boxes
-            )
+            for rows, referred, seen, alike, void, boxes in zip_longest(*fields)
         ]
     counts = [len(clip.samples) for clip in loaded]
     clip_of = torch.repeat_interleave(torch.arange(len(loaded)), torch.tensor(counts))

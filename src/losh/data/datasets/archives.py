@@ -97,7 +97,7 @@ def archive_errors(archive: Path) -> Iterator[None]:
     """Turn a failure of zipfile or tarfile in the block into a UserError that names the archive."""
     try:
         yield
-    except (UserError, MemoryError):
+    except UserError, MemoryError:
         raise
     except Exception as error:  # damage makes them raise nearly anything
         if isinstance(error, OSError) and error.errno in NO_ROOM:

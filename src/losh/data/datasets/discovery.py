@@ -531,7 +531,7 @@ def _contents(path: Path) -> str:
             names = _visible({"/".join(name.split("/")[:2]) for name in members(path)})
         else:
             return ""
-    except (OSError, UserError):
+    except OSError, UserError:
         return ""
     shown = [start + name for name in names] or ([f"an empty {start}"] if start else [])
     return f" (with {some_of(shown, _SHOWN)})" if shown else " (empty)"

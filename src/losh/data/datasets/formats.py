@@ -33,7 +33,7 @@ def names_in(folder: Path) -> list[str]:
     """Return the sorted names in a folder, without hidden ones; empty if it does not exist."""
     try:
         return sorted(name for name in os.listdir(folder) if not name.startswith("."))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
 
 

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from functools import cache, lru_cache
 from pathlib import Path
+from typing import Any
 
 from losh.core.configuration import read_yaml
 from losh.core.reuse.digests import remembered
@@ -118,7 +119,7 @@ def configured_source(name: str) -> str | None:
     """Return `source` of the dataset in params.yaml; None where a reader is used without one."""
     try:
         return read_yaml(Path("params.yaml"))["datasets"][name]["source"]
-    except (UserError, TypeError, KeyError):
+    except UserError, TypeError, KeyError:
         return None
 
 
@@ -165,7 +166,7 @@ def downloaded_videos(raw: Path) -> list[Video]:
         counts = {row["video"]: int(row.get("files", 0)) for row in csv.DictReader(file)}
     listed = {video.video: video for video in (reader.videos() if counts else ())}
     # Long, and so read only after a loss. Earlier releases did not write it.
-    had = cache(lambda: read_json(raw / FILES, again) if (raw / FILES).is_file() else {})
+    had: Any = cache(lambda: read_json(raw / FILES, again) if (raw / FILES).is_file() else {})
     videos = []
     for name, count in counts.items():
         if name not in listed:

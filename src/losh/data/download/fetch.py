@@ -235,7 +235,7 @@ def _check_room(archive: Path, files: int, size: int, free: int) -> None:
 
 
 def _unpack_tar(archive: Path, target: Path, free: int) -> None:
-    """Copy the files of a tar; Python before 3.11.4 has no tarfile.data_filter to do it safely."""
+    """Copy the plain files of a tar, within the limits of size; refuse links and devices."""
     # A tar has no table of contents: its own size is all that is known at the start.
     _check_room(archive, 0, archive.stat().st_size, free)
     size = 0

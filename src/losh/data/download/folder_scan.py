@@ -110,4 +110,5 @@ def _save(scanned: Scanned, item: Path) -> None:
 def _from_json(values: dict[str, Any]) -> Scanned:
     thumbnails = np.frombuffer(base64.b64decode(values["thumbnails"]), np.uint8)
     values["thumbnails"] = thumbnails.reshape(-1, SIDE * SIDE * 3)
-    return Scanned(**values | {"inspected": Inspected(**values["inspected"])})
+    values["inspected"] = Inspected(**values["inspected"])
+    return Scanned(**values)

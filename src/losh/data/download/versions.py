@@ -6,7 +6,6 @@ data/inputs/sources/<name>.json, on which download depends.
 """
 
 from pathlib import Path
-from typing import TypeVar
 
 from losh.core.params import FolderParams, PairsParams, PublishedParams
 from losh.core.reuse.digests import files_below, remembered
@@ -30,12 +29,11 @@ Version = dict[str, str]
 """Digests: `given`, of the user's files or archives; `unpacked`, of what came out of those. What
 does not exist is left out."""
 WithFiles = FolderParams | PairsParams | PublishedParams
-_Own = TypeVar("_Own", bound=FolderParams | PublishedParams)
 
 
-def files_of(
-    name: str, params: _Own | PairsParams, sources: Path = SOURCES
-) -> tuple[str, _Own | PublishedParams]:
+def files_of[Own: FolderParams | PublishedParams](
+    name: str, params: Own | PairsParams, sources: Path = SOURCES
+) -> tuple[str, Own | PublishedParams]:
     """Return the dataset whose files a dataset reads: itself, but pairs share their clips'."""
     if not isinstance(params, PairsParams):
         return name, params

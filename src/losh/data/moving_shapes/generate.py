@@ -139,9 +139,9 @@ def write_video(path: Path, frames: np.ndarray) -> None:
         av.open(str(part), "w", format="mp4", options={"fflags": "+bitexact"}) as container,
     ):
         stream = container.add_stream("libx264", rate=RATE, options=X264)
-        stream.height, stream.width = frames.shape[1:3]
-        stream.pix_fmt = "yuv420p"
-        stream.codec_context.colorspace = Colorspace.ITU601
+        stream.cctx.height, stream.cctx.width = frames.shape[1:3]
+        stream.cctx.pix_fmt = "yuv420p"
+        stream.cctx.colorspace = Colorspace.ITU601
         for rgb in frames:
             frame = av.VideoFrame.from_ndarray(np.ascontiguousarray(rgb), format="rgb24")
             container.mux(
@@ -176,4 +176,4 @@ def write_masks(path: Path, masks: dict[str, np.ndarray]) -> None:
 
 def _box(mask: np.ndarray) -> tuple[int, int, int, int]:
     columns, rows = np.flatnonzero(mask.any(axis=0)), np.flatnonzero(mask.any(axis=1))
-    return columns[0], rows[0], columns[-1], rows[-1]
+    return int(columns[0]), int(rows[0]), int(columns[-1]), int(rows[-1])

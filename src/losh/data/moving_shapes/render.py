@@ -233,9 +233,9 @@ def _background(rng: np.random.Generator, height: int, width: int, scale: float)
     elif style == "tiles":
         cell = rng.uniform(9, 16)
         ramp = 0.7 * ramp + 0.25 * ((np.floor(x / cell) + np.floor(y / cell)) % 2)
-    ramp = np.clip(ramp, 0, 1)[..., None]
+    mix = np.clip(ramp, 0, 1)[..., None]
     grain = _noise(rng, height, width, (1.6 * unit, 9), (5 * unit, 9))[..., None]
-    image = np.clip(first * (1 - ramp) + second * ramp + grain, 0, 255).astype(np.float32)
+    image = np.clip(first * (1 - mix) + second * mix + grain, 0, 255).astype(np.float32)
     return cv2.GaussianBlur(image, (0, 0), 0.9, borderType=cv2.BORDER_REPLICATE)
 
 

@@ -203,15 +203,16 @@ def read_truth(values: dict[str, Any]) -> Truth:
 
 def _read_shape(values: dict[str, Any]) -> Shape:
     look, motion = Appearance(**values["look"]), Motion(**values["motion"])
-    centres = np.array(values["centres"])
-    return Shape(**values | {"look": look, "motion": motion, "centres": centres})
+    read: dict[str, Any] = {"look": look, "motion": motion, "centres": np.array(values["centres"])}
+    return Shape(**values | read)
 
 
 def _read_meaning(values: dict[str, Any]) -> Meaning:
     relation = values["relation"]
     if relation is not None:
         relation = Relation(**relation | {"anchor": Noun(**relation["anchor"])})
-    return Meaning(**values | {"noun": Noun(**values["noun"]), "relation": relation})
+    read: dict[str, Any] = {"noun": Noun(**values["noun"]), "relation": relation}
+    return Meaning(**values | read)
 
 
 def _rounded(centres: np.ndarray) -> list:

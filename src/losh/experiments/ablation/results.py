@@ -161,7 +161,7 @@ def read_table(path: Path, here: pd.DataFrame | None = None) -> pd.DataFrame:
         # A damaged cell fails here, and not in a table.
         for cell in filter(None, table[["amounts", "usual_amounts", "code"]].to_numpy().flat):
             dict(json.loads(cell))
-    except (KeyError, TypeError, ValueError, YAMLError, UserError):
+    except KeyError, TypeError, ValueError, YAMLError, UserError:
         raise UserError(
             f"{path} is not a table of `losh ablation show`", "Restore it from Git, or remove it"
         ) from None

@@ -16,7 +16,7 @@ import functools
 import itertools
 import math
 from collections import OrderedDict
-from typing import cast
+from typing import Any, cast
 
 import numpy as np
 import torch
@@ -294,7 +294,7 @@ class VideoSwin(Backbone):
         # A fresh one adds nothing until it is trained.
         has_motion = self.motion is not None and bool(self.motion.out.weight.any())
         first = [self.patch_embed, *([self.motion] if has_motion else [])]
-        entrances = [first, *([merging] for merging in self.downsamples)]
+        entrances: list[Any] = [first, *([merging] for merging in self.downsamples)]
         return [[*entrance, layer] for entrance, layer in zip(entrances, self.layers, strict=True)]
 
 

@@ -195,8 +195,8 @@ class Measures:
         is_false = self._clip._is_weak[self.indices]
         if self.moment is not None:  # what has just arrived is brief, and counts
             return ~is_false
-        lasting = np.array([*map(len, self.frames)])
-        lasting = lasting / np.quantile(lasting, 0.75)
+        lengths = np.array([*map(len, self.frames)])
+        lasting = lengths / np.quantile(lengths, 0.75)
         for i in np.flatnonzero(lasting <= 0.5).tolist():
             own = self.frames[i]
             vanishes = own[-1] < self.ends[1] and not self.is_cut[i, own[-1]].any()

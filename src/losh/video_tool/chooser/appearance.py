@@ -124,7 +124,7 @@ def cues_of(
     cues = np.zeros((len(appearance.labels), len(CUES)), np.float32)
     text, captions, contrast = _captions(text)
     words, is_person = words_of(text), np.array([label == "person" for label in appearance.labels])
-    logits = SCALE * appearance.embeddings @ probes.T
+    logits: np.ndarray = SCALE * appearance.embeddings @ probes.T
     ends = np.cumsum([len(COLOURS), len(COLOURS), 2, 2])
     worn, painted, men, women, classes = np.split(logits, ends, 1)
     match, *nouns = (SCALE * appearance.embeddings @ embed(one) for one in captions)

@@ -91,7 +91,7 @@ class SceneStore:
         try:
             table = json.loads(gzip.decompress((folder / SCENES).read_bytes()))
             vectors = load_file(folder / VECTORS)
-        except (OSError, EOFError, ValueError, SafetensorError):
+        except OSError, EOFError, ValueError, SafetensorError:
             raise UserError(f"{folder} holds no readable scenes", f"Run `{again}`") from None
         self.regions = vectors["regions"]
         self.captions = dict(zip(table["captions"], vectors["captions"], strict=True))

@@ -250,15 +250,16 @@ def build_page(
             "api_visibility": "private",
         }
         # What changes the clip or outdates an export waits for the work that was asked before it.
-        in_turn = event | {"show_progress": "hidden"}
-        page.load(lambda: example and Upload(example), **in_turn | {"outputs": source})
-        clip.clear(lambda: None, **in_turn | {"outputs": source})
+        in_turn = {key: value for key, value in event.items() if key != "outputs"}
+        silently: dict[str, Any] = in_turn | {"show_progress": "hidden"}
+        page.load(lambda: example and Upload(example), outputs=source, **silently)
+        clip.clear(lambda: None, outputs=source, **silently)
         for sent in (upload, clip):
-            taken = {"outputs": [source, clip, *event["outputs"]], "show_progress": "full"}
-            sent.upload(take, [sent, state], **in_turn | taken)
-        gr.on([form.change, invert.change], lambda: None, **in_turn | {"outputs": exported})
+            taken = [source, clip, *event["outputs"]]
+            sent.upload(take, [sent, state], taken, show_progress="full", **in_turn)
+        gr.on([form.change, invert.change], lambda: None, outputs=exported, **silently)
         gr.on([start.click, sentence.submit], run, [state, source, sentence, short], **event)
-        write.click(save, [state, form, invert], **event | {"outputs": [message, exported]})
+        write.click(save, [state, form, invert], [message, exported], **in_turn)
         actions = [
             start.click,
             write.click,

@@ -74,7 +74,7 @@ class BoxScorer:
             "right_candidate": reachable / len(rows),
         }
         if detected and asked:
-            by_rules = map(_is_right_by_rules, asked, questions)
+            by_rules = map(_is_right_by_rules, asked, questions, strict=True)
             metrics["box_accuracy_of_rules"] = sum(by_rules) / len(rows)
             metrics["calibration_error"] = calibration_error(*np.transpose(of_best))
             metrics["empty_though_present"] = 1 - sum(bool(a.chosen) for a in answers) / len(rows)

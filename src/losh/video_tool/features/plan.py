@@ -17,7 +17,7 @@ NOT_OF_PICTURES = {
 
 def scene_settings(params: Params) -> tuple[ZeroShotParams, ZeroShotParams]:
     """Return all that the search for objects is told, and all that SigLIP is told."""
-    precision = {"precision": params.train.cache_precision}
+    precision: dict[str, Any] = {"precision": params.train.cache_precision}
     search = params.zero_shot.model_dump(exclude=NOT_OF_PICTURES)
     matching = params.zero_shot.model_dump(include={"matcher"})
     return ZeroShotParams(**search | precision), ZeroShotParams(**matching | precision)

@@ -347,7 +347,7 @@ def _opened(file: Path) -> Iterator[Image.Image]:
     try:
         with open_image(file) as image:
             yield image
-    except (OSError, SyntaxError, ValueError):
+    except OSError, SyntaxError, ValueError:
         raise UserError(f"{file} does not open as an image", FIX) from None
 
 

@@ -6,7 +6,7 @@ import re
 from collections.abc import Generator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -27,7 +27,6 @@ KINDS = (Expression("a person", "a person"), Expression("an animal", "an animal"
 SURE = 0.5
 """A detector's confidence from which a candidate of KINDS is in the foreground (our choice)."""
 SAY_WHAT = 'to choose what is left out, name it and add --invert: "the car" --invert'
-Item = TypeVar("Item")
 
 
 @dataclass
@@ -74,7 +73,7 @@ class Subjects:
             self.places.append(place)
         return self
 
-    def of_searched(self, values: Sequence[Item]) -> list[Item]:
+    def of_searched[Item](self, values: Sequence[Item]) -> list[Item]:
         """Of one value per sentence, return one per searched sentence."""
         return [values[place] for place in self.places]
 

@@ -187,6 +187,6 @@ def describe_yolo(
 ) -> None:
     """Write a data.yaml. Ultralytics requires `val`: without that split, it is another one."""
     places = {name: f"images/{name}" for split, name in SUBSETS.items() if split in splits}
-    about = {"train": "images/train", "val": next(iter(places.values()))} | places
+    about: dict[str, Any] = {"train": "images/train", "val": next(iter(places.values()))} | places
     about |= {"names": dict(enumerate(classes))} | more
     path.write_text(yaml.safe_dump(about, allow_unicode=True, sort_keys=False), encoding="utf-8")

@@ -248,7 +248,7 @@ def _is_mask(file: Path) -> bool:
         with open_image(file) as image:  # OpenCV would print a warning of its own
             values = np.unique(np.asarray(image.convert("L"))).tolist()
             return image.mode in ("1", "L") and {*values} <= {0, 255}
-    except (OSError, SyntaxError, ValueError, UserError):
+    except OSError, SyntaxError, ValueError, UserError:
         return False
 
 

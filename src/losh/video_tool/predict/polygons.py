@@ -47,7 +47,7 @@ def polygon_of(mask: np.ndarray) -> np.ndarray:
         closer = distances < gap[rest]
         gap[rest[closer]], nearest[rest[closer]] = distances[closer], lines[last][places[closer]]
         best = rest[gap[rest].argmin()]
-        last = owner[best]
+        last = int(owner[best])
         apart &= owner != last
         loop = np.roll(lines[last], (owner == last).argmax() - best, axis=0)
         at = (outline == nearest[best]).all(1).argmax()

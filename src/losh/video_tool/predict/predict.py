@@ -162,7 +162,7 @@ class Session:
         targets = None
         if model.correctable:
             rankings = rank(model.corrector(), clip, expressions) if read else repeat(None)
-            choices = [*map(Choice.of, rankings, corrections)]
+            choices = [*map(Choice.of, rankings, corrections, strict=False)]
             self._show(choices, subjects.searched, clip, files.candidates)
             if [*files.requested()] == ["--candidates"]:
                 return Summary(clip.count, [], [*clip.notes])

@@ -4,7 +4,6 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from fractions import Fraction
-from typing import TypeVar
 
 from losh.errors import UserError
 from losh.video_tool.predict.timecodes import Clock, Timecode
@@ -14,7 +13,6 @@ Bound = int | str | None
 "10:00:00:05" is a timecode.
 """
 TIME = re.compile(r"(?:[0-9]{1,9}:){0,2}(?:[0-9]{1,9}(?:\.[0-9]{0,9})?|\.[0-9]{1,9})s?")
-Moment = TypeVar("Moment", bound=tuple)
 """A frame's number and its seconds, and whatever else belongs to it."""
 
 
@@ -61,7 +59,7 @@ class Range:
         """Whether a frame is the range's first or a later one."""
         return _has_reached(self.start, number, seconds)
 
-    def select(self, name: str, frames: Iterable[Moment]) -> Iterator[Moment]:
+    def select[Moment: tuple](self, name: str, frames: Iterable[Moment]) -> Iterator[Moment]:
         """Yield those of a clip's frames that are in the range. It reads one frame beyond.
 
         Raises:

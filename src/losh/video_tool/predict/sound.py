@@ -35,14 +35,16 @@ class SoundTrack:
         notes: list[str],
     ) -> None:
         """Add a stream for a source's track, from `begin` seconds of its clock on."""
-        layout = track.layout.name if codec == PCM else "stereo"
-        layout = {1: "mono", 2: "stereo"}.get(track.layout.nb_channels, layout)  # often unnamed
+        source = track.cctx
+        assert source.format is not None
+        layout = source.layout.name if codec == PCM else "stereo"
+        layout = {1: "mono", 2: "stereo"}.get(source.layout.nb_channels, layout)  # often unnamed
         if codec == PCM and (
-            track.format.name.startswith("s32") or str(track.name).startswith("pcm_f")
+            source.format.name.startswith("s32") or str(track.name).startswith("pcm_f")
         ):
             codec = "pcm_s24le"
-        rates = av.Codec(codec, "w").audio_rates or [track.sample_rate]
-        self.rate = track.sample_rate if track.sample_rate in rates else 48000
+        rates = av.Codec(codec, "w").audio_rates or [source.sample_rate]
+        self.rate = source.sample_rate if source.sample_rate in rates else 48000
         stream = container.add_stream(codec, rate=self.rate, layout=layout)
         assert isinstance(stream, av.AudioStream)
         stream.disposition = track.disposition
@@ -61,14 +63,16 @@ class SoundTrack:
                     return
                 self.waiting = piece
             samples, self.waiting = np.split(self.waiting, [int(min(wanted, len(self.waiting)))])
-            frame = av.AudioFrame.from_ndarray(samples.reshape(1, -1), "s32", self.stream.layout)
+            frame = av.AudioFrame.from_ndarray(
+                samples.reshape(1, -1), "s32", self.stream.cctx.layout
+            )
             frame.sample_rate, frame.time_base = self.rate, Fraction(1, self.rate)
             frame.pts, self.written = self.written, self.written + len(samples)
             self.container.mux(self.stream.encode(frame))
 
     def _read(self, path: Path, index: int, begin: Fraction) -> Generator[np.ndarray]:
         """Yield int32 [samples, channels] from `begin` on; gaps become silence."""
-        layout, rate, done = self.stream.layout, self.rate, 0
+        layout, rate, done = self.stream.cctx.layout, self.rate, 0
         with open_media(path) as source:
             for stream in source.streams:
                 stream.discard = Discard.default if stream.index == index else Discard.all
@@ -118,13 +122,13 @@ class SoundTrack:
 
     def _resampled(self, frames: Iterable[Any], begin: Fraction) -> Iterator[av.AudioFrame]:
         """Yield frames of one format in the track's; a damaged header can name a wrong one."""
-        resampler, frame = av.AudioResampler("s32", self.stream.layout, self.rate), None
+        resampler, frame = av.AudioResampler("s32", self.stream.cctx.layout, self.rate), None
         try:
             for frame in chain(frames, [None]):
                 yield from resampler.resample(frame)
         except MemoryError:
             raise
-        except (av.error.FFmpegError, ValueError):
+        except av.error.FFmpegError, ValueError:
             self._note_damage(frame, begin)
 
     def _note_damage(self, part: av.Packet | av.AudioFrame | None, begin: Fraction) -> None:

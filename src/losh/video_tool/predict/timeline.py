@@ -67,7 +67,7 @@ class Timeline:
         listens = stream.type == "video" and may_jump(stream)
         sound = stream.container.streams.audio[:1] if listens else ()
         for packet in demux(stream, *sound):
-            if packet.stream.index == stream.index:
+            if packet.stream_index == stream.index:
                 yield packet
             elif packet.pts is not None:
                 self.heard.add(int(packet.pts * packet.time_base))

@@ -194,7 +194,7 @@ class VideoWriter:
         clip, context = self.clip, self.stream.codec_context
         if not context.is_open:
             self.encoding.check("a video", image.height, image.width)
-            self.stream.height, self.stream.width = image.height, image.width
+            context.height, context.width = image.height, image.width
             is_stored = self.encoding.is_stored and (image.height, image.width) == clip.stored_size
             if is_stored and clip.aspect != 1:
                 context.sample_aspect_ratio = clip.aspect
@@ -212,7 +212,7 @@ class VideoWriter:
         image.pts, image.time_base, self.durations[pts] = pts, self.tick, duration
         try:
             packets = self.stream.encode(image)
-        except (av.error.ExternalError, av.error.ArgumentError):  # x264 does not say why
+        except av.error.ExternalError, av.error.ArgumentError:  # x264 does not say why
             raise UserError(
                 f"a video of {image.width} x {image.height} cannot be encoded: memory ran out",
                 "Shrink the video, or write PNGs instead",
@@ -250,7 +250,7 @@ class VideoWriter:
         begin = clip.start + self.origin * clip.time_base
         with open_media(clip.sound) as source:
             for number, track in enumerate(source.streams.audio, 1):
-                if track.codec_context and track.format and track.sample_rate:
+                if track.cctx and track.cctx.format and track.cctx.sample_rate:
                     self.tracks.append(SoundTrack(self.container, codec, track, begin, self.notes))
                 else:
                     self.notes.append(f"sound track {number} cannot be decoded: it is left out")

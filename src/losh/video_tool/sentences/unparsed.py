@@ -137,7 +137,7 @@ def _partly_read(reading: Reading, unknown: frozenset[int]) -> list[range]:
         if not (is_past_noun and was_past_noun) or _OPENS.match(rest):
             starts.append(i)
         was_past_noun = is_past_noun
-    clauses = map(range, starts, [*starts[1:], len(words)])
+    clauses = map(range, starts, [*starts[1:], len(words)], strict=False)
     # A joint before the next subject stays.
     clauses_only = (one[:-1] if words[one[-1]] in ("and", "or") else one for one in clauses)
     return [one for one in clauses_only if reading.steps[one.start] and harmful.intersection(one)]

@@ -103,7 +103,7 @@ def hysteresis(mask: np.ndarray, probability: np.ndarray) -> np.ndarray:
 
 def _touching(mask: np.ndarray, seeds: np.ndarray) -> np.ndarray:
     count, labels = cv2.connectedComponents(mask.astype(np.uint8))
-    return mask & (np.bincount(labels[seeds], minlength=count) > 0)[labels]
+    return mask & (np.bincount(labels[seeds], minlength=count) > 0)[labels.astype(np.intp)]
 
 
 def count_large_components(mask: np.ndarray) -> int:
@@ -130,7 +130,7 @@ def split_instances(
         near = cv2.dilate(mask.view(np.uint8), np.ones((2 * gap + 1,) * 2, np.uint8)).view(bool)
         reach = mask | (near & kind)
     _, seeds = cv2.connectedComponents(_without_necks(reach * cores), connectivity=4)
-    sizes = np.bincount(seeds[mask], minlength=seeds.max() + 1)
+    sizes = np.bincount(seeds[mask], minlength=int(seeds.max()) + 1)
     _, components = cv2.connectedComponents(reach.view(np.uint8))
     labels, count = np.zeros(mask.shape, np.int32), 0
     for number, box in enumerate(find_objects(components), 1):

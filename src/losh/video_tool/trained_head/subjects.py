@@ -71,7 +71,8 @@ class Subject:
     @classmethod
     def read(cls, entry: dict[str, Any]) -> "Subject":
         """Return the subject of an entry in a model file."""
-        return cls(**translate_subject(entry) | {"sentences": [*map(tuple, entry["sentences"])]})
+        read: dict[str, Any] = {"sentences": [*map(tuple, entry["sentences"])]}
+        return cls(**translate_subject(entry) | read)
 
     @property
     def uses_head(self) -> bool:

@@ -163,8 +163,8 @@ def find_candidates(
         # Not only this run's: another seed holds out other videos.
         prune_items(items, items.glob(f"*.{recipe}.*"))
         index = {"model": model} if fallback is None else {"model": None, "fallback": model}
-        index |= {"weights": searches.weights} | searches.finder.index
-        write_json(out / "index.json", index)
+        about = {"weights": searches.weights} | searches.finder.index
+        write_json(out / "index.json", index | about)
         gather_output(out, items)
 
 

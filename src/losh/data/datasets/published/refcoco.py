@@ -102,7 +102,7 @@ class Reader(DatasetReader):
                 if row["id"] in self.split_of
             }
             annotations = {row["id"]: row for row in table["annotations"] if row["id"] in objects}
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             raise damaged(f"{path} is not the published instances.json") from None
         if lacking := self.split_of.keys() - images.keys():
             raise UserError(
@@ -136,7 +136,7 @@ class Reader(DatasetReader):
                     box = [round(min(max(share, 0), 1), 4) for share in shares]
                     name = classes.get(row["category_id"]) or "thing"
                     objects[row["image_id"]].append((str(row["id"]), name, box))
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             raise damaged(f"{path} is not the published instances.json") from None
         scored = self._scored_images()
         return {

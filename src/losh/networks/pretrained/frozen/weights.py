@@ -78,7 +78,7 @@ def read_config(folder: Path) -> dict[str, Any]:
     """Return a model's config.json; empty if it cannot be read."""
     try:
         return dict(read_limited_json(folder / "config.json"))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return {}
 
 
