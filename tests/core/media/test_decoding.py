@@ -15,7 +15,7 @@ from fixtures.dataset_fixtures import one_line_error
 from PIL import ExifTags, Image, ImageOps
 from video_tool.predict.made_clips import picture, turn
 
-from losh.core.media.decoding import decode_video
+from losh.core.media.decoding import decode_video, video_notes, video_size
 from losh.core.media.pictures import read_image
 from losh.core.runtime import limits
 from losh.data.datasets.folder import read_frames
@@ -58,6 +58,14 @@ def test_an_avi_with_skipped_slots_is_whole_and_a_damaged_one_is_not(tmp_path, c
         with one_line_error("a.avi"):
             list(decode_video(path))
         assert "damaged" in open_clip(path).notes[0]
+
+
+def test_a_codec_without_a_decoder_is_refused_with_the_cause(tmp_path):
+    path = write_video(tmp_path / "a.avi", range(3))
+    path.write_bytes(path.read_bytes().replace(b"MJPG", b"ZZZZ"))
+    for read in (open_clip, video_size, video_notes, lambda path: list(decode_video(path))):
+        with one_line_error("a.avi", "has a codec"):
+            read(path)
 
 
 def test_a_title_that_is_not_utf_8_does_no_harm(tmp_path):  # as in JHMDB

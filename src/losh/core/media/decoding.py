@@ -129,14 +129,20 @@ def video_streams(container: av.container.InputContainer) -> list[av.VideoStream
     streams = (s for s in container.streams.video if not s.disposition & Disposition.attached_pic)
     return sorted(
         streams,
-        key=lambda s: (s.disposition & Disposition.default, s.cctx.width * s.cctx.height),
+        key=lambda s: (
+            s.disposition & Disposition.default,
+            s.cctx.width * s.cctx.height if s.cctx else 0,
+        ),
         reverse=True,
     )
 
 
 def shown_stream(container: av.container.InputContainer) -> av.VideoStream | None:
-    """Return the video that players show; None without one."""
-    return next(iter(video_streams(container)), None)
+    """Return the video that players show; None without one. Refuse it if it has no decoder."""
+    stream = next(iter(video_streams(container)), None)
+    if stream is not None and not stream.cctx:
+        raise UserError(f"{container.name} has a codec that FFmpeg lacks", "Export it as H.264")
+    return stream
 
 
 def video_notes(path: Path) -> list[str]:
