@@ -12,7 +12,6 @@ import sys
 import tempfile
 import threading
 import time
-from bdb import BdbQuit
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -394,6 +393,11 @@ def _end_with_launcher(rank: int) -> None:
         os._exit(1)
 
 
+def _refuse_breakpoint(*_: object, **__: object) -> None:
+    """Stand in for pdb, which would end a process without a terminal and not say why."""
+    raise UserError("a breakpoint needs a single process", "Set LOSH_PROCESSES=1")
+
+
 def _run(rank: int, work: Callable[[], object], errors: Any, has_explained: Any) -> None:
     """Run `work` as process `rank` of a launch."""
     global _to_launcher
@@ -402,14 +406,14 @@ def _run(rank: int, work: Callable[[], object], errors: Any, has_explained: Any)
     tqdm.set_lock(threading.RLock())  # its own is a semaphore, which a killed process would leak
     os.environ["RANK"] = os.environ["LOCAL_RANK"] = str(rank)
     keep_freed_memory()
+    if not os.environ.get("PYTHONBREAKPOINT"):  # it may name a debugger that needs no terminal
+        sys.breakpointhook = _refuse_breakpoint
     try:
         with recorded():
             work()
     except BaseException as error:
         if line := failure_line(error):
             errors.send(line)
-        elif isinstance(error, BdbQuit):  # this process has no terminal
-            errors.send("a breakpoint needs a single process. Set LOSH_PROCESSES=1")
         if isinstance(error, SystemExit) and not isinstance(error, Stopped):
             has_explained.value = True  # a training has said where its state is
         code = error.code if isinstance(error, SystemExit) else 1
