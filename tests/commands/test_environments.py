@@ -17,6 +17,8 @@ VERSION = (ROOT / ".python-version").read_text().strip()
 def clone(tmp_path, monkeypatch):
     root = tmp_path / "a clone"
     (root / "src/losh").mkdir(parents=True)
+    for name in ("MAKEFLAGS", "MAKELEVEL"):  # of the make that runs the tests
+        monkeypatch.delenv(name, raising=False)
     (root / ".venv/bin").mkdir(parents=True)
     for name in ("dvc.yaml", "params.yaml", "requirements.lock", "pyproject.toml"):
         (root / name).touch()
