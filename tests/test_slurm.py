@@ -20,7 +20,7 @@ COMMANDS = {
     "python": 'echo "python $*" >> calls\nexit ${CHECK:-0}',
     "squeue": "echo ${STATE:-RUNNING}",
     "dvc": 'echo "dvc $*" >> calls',
-    "dask": 'echo "dask $* PATH=$PYTHONPATH THREADS=$OMP_NUM_THREADS" >> calls',
+    "dask": 'echo "dask $* SSL=$OPENSSL_CONF PATH=$PYTHONPATH THREADS=$OMP_NUM_THREADS" >> calls',
     "hostname": "echo node1",
     # As the real one, it has the cores of a task from its own variable alone. STEP stands for what
     # it starts.
@@ -135,6 +135,14 @@ def test_workers_join_the_scheduler_that_is_named(slurm: dict[str, str]):
     assert of_cores.endswith(" THREADS=1")
     assert " --nworkers 1 --resources GPU=1 " in of_a_gpu and of_a_gpu.endswith(" THREADS=4")
     assert start(slurm, "workers").wait(60) != 0
+
+
+def test_workers_take_the_clusters_openssl_settings(slurm: dict[str, str]):
+    (file := Path(slurm["SLURM_SUBMIT_DIR"], "tmp/cluster/openssl.cnf")).parent.mkdir(parents=True)
+    file.touch()
+    more = {"LOSH_CLUSTER": "tls://node0:8786", "SLURM_CPUS_PER_TASK": "4"}
+    assert start(slurm, "workers", **more).wait(60) == 0
+    assert f" SSL={file} " in calls(slurm)[0]
 
 
 @pytest.mark.parametrize("file", ["stage", "workers"])

@@ -23,6 +23,7 @@ if [ -z "${VIRTUAL_ENV:-}" ] && [ "${CONDA_DEFAULT_ENV:-base}" = base ] && ! com
     [ -f .venv/bin/activate ] && source .venv/bin/activate
 fi
 export DASK_CONFIG=${DASK_CONFIG:-$PWD/tmp/cluster/dask.yaml}
+[ -f tmp/cluster/openssl.cnf ] && export OPENSSL_CONF=$PWD/tmp/cluster/openssl.cnf
 export PYTHONPATH=$PWD/src${PYTHONPATH:+:$PYTHONPATH} OMP_NUM_THREADS=1
 # A worker for each core; one with all the cores where the job has a GPU, for that GPU's videos.
 workers=(--nworkers "$SLURM_CPUS_PER_TASK")

@@ -211,6 +211,7 @@ def test_dask_workers_on_both_nodes_prepare_the_same_bytes(cluster, trained):
     alone = cluster.outputs("data/frames")
     cluster.run(f"""
         export DASK_CONFIG=$PWD/tmp/cluster/dask.yaml LOSH_CLUSTER=tls://head:8786
+        OPENSSL_CONF=$PWD/tmp/cluster/openssl.cnf \
         dask scheduler --protocol tls --host head --dashboard-address 127.0.0.1:0 &> tmp/log &
         sbatch --array=1-2 --cpus-per-task=1 scripts/slurm/workers.sbatch
         rm -rf scratch/extract_frames

@@ -3,11 +3,12 @@
 import contextlib
 import os
 import pickle
-import shlex
+import re
 import signal
 import socket
 import subprocess
 import sys
+import textwrap
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -20,6 +21,7 @@ import pytest
 import yaml
 from core.runtime.items_of_workers import squared, wait_for
 from fixtures.dataset_fixtures import one_line_error
+from fixtures.repository import ROOT
 
 from losh.core.runtime import parallel
 from losh.core.runtime.parallel import WorkerRequirements, map_items
@@ -27,23 +29,22 @@ from losh.errors import UserError
 
 pytestmark = pytest.mark.integration
 
-CERTIFICATE = (
-    "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=losh -keyout key.pem -out cert.pem -days 2"
-)
-
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Any]]:
-    """Start a cluster as docs/cluster.md does; yield Dask's settings and ours for it."""
-    folder = tmp_path_factory.mktemp("cluster")
-    subprocess.run(shlex.split(CERTIFICATE), cwd=folder, check=True, capture_output=True)
-    own = {"cert": str(folder / "cert.pem"), "key": str(folder / "key.pem")}
-    tls = {"ca-file": own["cert"], "scheduler": own, "worker": own, "client": own}
-    settings = {"comm": {"require-encryption": True, "tls": tls}}
+    """Start a cluster as the manual does; yield Dask's settings and ours for it."""
+    root, page = tmp_path_factory.mktemp("cluster"), ROOT / "docs/reference/hardware.md"
+    steps = re.search(r"^    mkdir -p -m 700 .*?^    cd \.\./\.\.$", page.read_text(), re.M | re.S)[
+        0
+    ]
+    subprocess.run(textwrap.dedent(steps), shell=True, cwd=root, check=True, capture_output=True)
+    folder = root / "tmp/cluster"
+    settings = yaml.safe_load((folder / "dask.yaml").read_text())["distributed"]
     # A task may lose one worker; by default three.
     settings["scheduler"] = {"allowed-failures": 1}
     (folder / "dask.yaml").write_text(yaml.safe_dump({"distributed": settings}))
     variables = {"DASK_CONFIG": str(folder), "PYTHONPATH": os.pathsep.join(sys.path)}
+    variables["OPENSSL_CONF"] = str(folder / "openssl.cnf")
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         port = free.getsockname()[1]
