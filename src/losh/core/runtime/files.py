@@ -118,6 +118,19 @@ def quoted(video: str) -> str:
     return name if len(name) <= 150 else f"{name[:120]}-{text_digest(video)}"
 
 
+def exists(path: Path) -> bool:
+    """Return whether there is such a path, where its absence has a meaning.
+
+    Raises:
+        OSError: that cannot be told, as without permission; `Path.exists` would say no.
+    """
+    try:
+        path.stat()
+    except FileNotFoundError, NotADirectoryError:
+        return False
+    return True
+
+
 def link(source: Path, target: Path) -> None:
     """Hard-link `source` to `target`, or copy it where the file system cannot; replace `target`."""
     if target.exists() and target.samefile(source):

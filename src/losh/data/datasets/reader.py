@@ -18,6 +18,7 @@ from losh.core.dataset_traits import DatasetTraits, traits_of
 from losh.core.media.decoding import read_bytes
 from losh.core.media.images import FETCH_AGAIN
 from losh.core.media.masks import Rle, encode_mask
+from losh.core.runtime.files import exists
 
 UNNAMED = "unnamed_"
 """Begins the instance id of a mask to which its file gives no id of its own."""
@@ -145,9 +146,9 @@ class Layout:
     def locate(self, root: Path) -> dict[str, Path]:
         """Return name -> path of the parts that exist below `root`."""
         return {
-            name: root / next(path for path in paths if (root / path).exists())
+            name: root / next(path for path in paths if exists(root / path))
             for name, paths in self.parts.items()
-            if any((root / path).exists() for path in paths)
+            if any(exists(root / path) for path in paths)
         }
 
     def missing(self, root: Path) -> list[str]:

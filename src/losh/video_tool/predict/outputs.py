@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from losh.core.media.images import open_image
+from losh.core.runtime.files import exists
 from losh.core.runtime.manifests import INSIDE, files_in, manifest_of, why_kept
 from losh.errors import UserError, reason
 from losh.video_tool.predict.marks import MARK, is_marked, marked_png
@@ -172,7 +173,7 @@ class OutputPaths:
 
     def _check_output(self, option: str, path: Path, clip: Path) -> None:
         is_folder = KINDS[option].is_folder(path)
-        if path.exists() and path.is_dir() != is_folder:
+        if exists(path) and path.is_dir() != is_folder:
             kind = "directory" if path.is_dir() else "file"
             raise UserError(f"{option} {path} is a {kind}", ELSEWHERE)
         target = path.resolve()
@@ -186,7 +187,7 @@ class OutputPaths:
                 self.check_replaceable(option, path)
                 if is_folder:
                     _refuse_other_files(path, option)
-            manifest_of(path).exists()  # which raises where its name is too long
+            exists(manifest_of(path))  # which raises where its name is too long
         parent = next(folder for folder in target.parents if folder.exists())
         with tempfile.NamedTemporaryFile(dir=parent, prefix=".part-"):
             pass  # only writing tells: /proc, a disk that is mounted read-only

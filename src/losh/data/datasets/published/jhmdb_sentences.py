@@ -23,6 +23,7 @@ from losh.core.media.decoding import (
     video_size,
 )
 from losh.core.media.pictures import read_image
+from losh.core.runtime.files import exists
 from losh.core.runtime.user_files import parse_json
 from losh.data.clips.pairing import source_of
 from losh.data.datasets.formats import complete_names, names_in, read_csv, read_text
@@ -193,7 +194,7 @@ class Reader(DatasetReader):
                 "the parameter to false to have frames drawn",
             )
         frames = {
-            video.video: self._draw(video, seed) for video in self.videos() if video.media.exists()
+            video.video: self._draw(video, seed) for video in self.videos() if exists(video.media)
         }
         return {"origin": f"drawn with seed {seed}", "frames": frames}
 
@@ -210,7 +211,7 @@ class Reader(DatasetReader):
     def _published_frames(self) -> dict[str, list[int]]:
         path = self.parts["samples"]
         frames: dict[str, list[int]] = {
-            video.video: [] for video in self.videos() if video.media.exists()
+            video.video: [] for video in self.videos() if exists(video.media)
         }
         try:
             # Rows are [video, frame path, mask path, frames, query]; the paths begin with

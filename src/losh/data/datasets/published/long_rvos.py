@@ -10,6 +10,7 @@ from typing import Any, ClassVar
 import numpy as np
 
 from losh.core.media.decoding import image_size, read_indices
+from losh.core.runtime.files import exists
 from losh.data.datasets.formats import names_in, read_videos
 from losh.data.datasets.reader import Layout, MetaExpressionsReader, PublishedFile, Video
 
@@ -59,7 +60,7 @@ class Reader(MetaExpressionsReader):
         (folder,), name = video.mask_files, f"{video.frame_names[frame]}.png"
         return {
             instance: read_indices(folder / instance / name) != 0
-            if (folder / instance / name).exists()
+            if exists(folder / instance / name)
             else np.zeros(image_size(video.frame_files[frame]), bool)
             for instance in names_in(folder)
         }

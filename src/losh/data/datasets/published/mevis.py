@@ -11,6 +11,7 @@ import numpy as np
 
 from losh.core.media.decoding import NOTHING, damaged, image_size
 from losh.core.media.masks import mask_of_code
+from losh.core.runtime.files import exists
 from losh.data.datasets.formats import MaskDict, read_videos
 from losh.data.datasets.reader import (
     Expression,
@@ -104,7 +105,7 @@ class Reader(MetaExpressionsReader):
         """Say which of several tables is read, and count the videos that lose their sentences."""
         notes = []
         for split in self.tables:
-            taken, *others = (name for name in PARTS["text"] if (self.root / split / name).exists())
+            taken, *others = (name for name in PARTS["text"] if exists(self.root / split / name))
             if others:
                 notes.append(
                     f"{split}/{taken} is read, and not {' or '.join(others)} beside it. For that "

@@ -12,6 +12,7 @@ from typing import Any, ClassVar
 import numpy as np
 
 from losh.core.media.decoding import read_indices, split_objects
+from losh.core.runtime.files import exists
 from losh.data.datasets.formats import names_in, read_videos
 from losh.data.datasets.reader import Layout, MetaExpressionsReader, PublishedFile, Video
 from losh.errors import UserError
@@ -64,7 +65,7 @@ class Reader(MetaExpressionsReader):
         paths = {
             split: self.parts[f"{split}_text"] for split in SPLITS if f"{split}_text" in self.parts
         }
-        if (self.root / CHALLENGE).exists():  # the masks' folders follow its ids
+        if exists(self.root / CHALLENGE):  # the masks' folders follow its ids
             paths["valid"] = self.root / CHALLENGE
         tables = {split: read_videos(path, _has_object) for split, path in paths.items()}
         if "valid" in tables:
