@@ -127,6 +127,13 @@ def test_a_timecode_track_may_be_slower_than_the_video(command):
     assert timecode_of("m.mov") == "00:00:00:05"
 
 
+def test_a_timecode_track_of_the_rounded_rate_counts_frames(command):
+    clip = source("in.mov", count=1203, rate=Fraction(2997, 100), code="10:00:00:00")
+    assert open_clip(clip, start="10:00:40:00").first == 1200
+    command("in.mov box --start 1200 --matte m.mov")
+    assert timecode_of("m.mov") == "10:00:40:00"
+
+
 @pytest.mark.parametrize(
     ("rate", "wanted"), [(1, "10:00:13:0"), (10, "10:00:01:3"), (Fraction(25, 2), "10:00:01:00")]
 )

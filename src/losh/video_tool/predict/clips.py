@@ -39,7 +39,7 @@ from losh.data.download.folder_media import visible
 from losh.errors import UserError, reason
 from losh.video_tool.predict.ranges import Bound, Range
 from losh.video_tool.predict.seeking import NO_RATE, FrameIndex
-from losh.video_tool.predict.timecodes import Clock, Timecode, track_rate
+from losh.video_tool.predict.timecodes import Clock, Timecode, track_rate, whole_rate
 
 FOLDER_RATE = 10.0
 """Frames per second of a folder of images for which no rate is given."""
@@ -378,6 +378,9 @@ class VideoFile(Clip):
             self.path, self.start = decoder.path, decoder.start
             self.time_base, self.timecode = decoder.time_base, Timecode.parse(decoder.timecode)
             own_rate = track_rate(self.path) if self.timecode else None
+            is_even = decoder.promised > 1 and abs(decoder.usual_rate / decoder.rate - 1) < 1e-4
+            if is_even and own_rate == whole_rate(decoder.rate):  # FFmpeg writes 30 for 2997/100
+                own_rate = decoder.rate
             rate = own_rate or decoder.usual_rate
             self.clock = Clock(rate, self.timecode, decoder.first_seconds(), decoder.usual_rate)
             part = part.timed(self.clock)
