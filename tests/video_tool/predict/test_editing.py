@@ -190,12 +190,13 @@ def test_a_dataset_gets_a_copy_of_the_video_which_dvc_may_protect(command, clip)
     assert copy.read_bytes() == clip.read_bytes() and not copy.samefile(clip)
 
 
-def test_memory_stays_flat_at_ten_times_the_frames(command):
+def test_memory_stays_flat_at_ten_times_the_frames(command, monkeypatch):
+    monkeypatch.setattr("losh.video_tool.predict.clips.KEPT_BYTES", 0)  # as for a long clip
     peaks = []
-    for count in (2, 20, 200):  # the first run imports
+    for count in (2, 3, 20, 200):  # two runs import: the second reads the dataset's table
         write_clip(Path(f"{count}.mp4"), [picture(*SIZE, t) for t in range(count)])
         tracemalloc.start()
         command(f"{count}.mp4 {BOTH} --rle r.json --coco c.json --cutout c.mov --dataset d")
         peaks.append(tracemalloc.get_traced_memory()[1])
         tracemalloc.stop()
-    assert peaks[2] - peaks[1] < 100_000
+    assert peaks[3] - peaks[2] < 100_000

@@ -6,6 +6,7 @@ The network's libraries take seconds to import. They come last, after all other 
 from __future__ import annotations
 
 import sys
+from array import array
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
@@ -317,7 +318,7 @@ def write_stream(
     Raises:
         UserError: the clip does not decode, or a file cannot be written; nothing is left then.
     """
-    clip, covered = job.clip, []
+    clip, covered = job.clip, array("d")
     shared = np.zeros((len(job.sentences),) * 2)
 
     def numbered() -> Generator[tuple[int, MaskedFrame]]:
@@ -327,7 +328,7 @@ def write_stream(
             found, "write masks", total=clip.count, unit="frame", smoothing=0.1, leave=False
         )
         for t, masked in enumerate(bar, clip.first):
-            covered.append([np.count_nonzero(mask) / mask.size for mask in masked.masks])
+            covered.extend(np.count_nonzero(mask) / mask.size for mask in masked.masks)
             shared[:] += masked.overlaps() / masked.masks[0].size
             yield t, masked
             if watch:
@@ -335,7 +336,8 @@ def write_stream(
 
     with closing(stream), closing(numbered()) as frames:
         write_outputs(job, frames, files)
-    notes, table = [*clip.notes, *dict.fromkeys(job.notes)], np.array(covered)  # [T, N]
+    notes = [*clip.notes, *dict.fromkeys(job.notes)]
+    table = np.reshape(covered, (-1, len(job.sentences)))  # [T, N]
     for column, sentence in zip(table.T, job.sentences, strict=True):
         if not column.all():
             empty = spans((clip.first + np.flatnonzero(column == 0)).tolist())
