@@ -93,8 +93,8 @@ def test_mps_is_used_where_asked_by_one_process(equip, monkeypatch):
 @pytest.mark.parametrize(
     ("driver", "sm", "said", "unsaid"),
     [
-        ("535.183.01", "7.0", "2.9.1", "580"),
-        ("535.183.01", "6.1", "cu126", "2.9.1"),
+        ("535.183.01", "7.0", "2.10", "580"),
+        ("535.183.01", "6.1", "cu126", "2.10"),
         ("580.65.06", "6.1", "cu126", "nvidia-smi"),
         ("470.82.01", "7.0", "driver 525", "580"),
         ("470.82.01", "3.7", "No build", "Install"),

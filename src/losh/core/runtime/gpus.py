@@ -33,7 +33,7 @@ def _cure_for(capability: float) -> str:
     if capability < _OLDEST_OF_CUDA_12:
         return "No build of torch supports it"
     if 7 <= capability < _OLDEST_OF_CUDA_13:
-        return "Install torch 2.9.1 from PyPI, or the build cu126 (docs/install.md)"
+        return "Install torch 2.10 from PyPI, or the build cu126 (docs/install.md)"
     if capability < _OLDEST_OF_CUDA_13:
         return "Install torch's build cu126 (docs/install.md)"
     return f"Install {OTHER_BUILD}"
