@@ -3,7 +3,7 @@
 exclude: ^(dvc\.lock$|metrics/|src/losh/.*/(embedded|weights/))
 repos:
   - repo: https://github.com/astral-sh/ruff-pre-commit
-    rev: v0.17.8
+    rev: v0.17.9
     hooks:
       - id: ruff-check
         args: [--fix]
