@@ -11,7 +11,7 @@ from losh.evaluate.oracles import (
     candidates,
     expected_iou,
     kind_of_sample,
-    random_object_of_named_colour,
+    objects_of_named_colour,
     trivial_objects,
 )
 
@@ -97,13 +97,12 @@ OBJECTS = {name: {"colour": colour} for name, colour in COLOURS.items()}
 
 
 def picks(text: str) -> set[str]:
-    """The objects that the random predictor masks for 40 texts."""
-    return {random_object_of_named_colour(f"{text} {k}", [*TRIVIAL], OBJECTS) for k in range(40)}
+    return {*objects_of_named_colour(text, [*TRIVIAL], OBJECTS)}
 
 
 def test_trivial_predictors():
     areas = {name: int(mask.sum()) for name, mask in TRIVIAL.items()}
-    assert trivial_objects("a star", areas, ())["largest_object"] == "1"
+    assert trivial_objects(areas, ())["largest_object"] == ["1"]
     # The subject's colour counts, not the anchor's; a colour that is not visible leaves all.
     assert picks("the red circle above the blue square") == {"0", "2"}
     assert picks("green star") == {"0", "1", "2"}

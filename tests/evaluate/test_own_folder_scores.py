@@ -87,12 +87,24 @@ def test_the_largest_object_is_scored_as_a_model_that_masks_it(masked):
     assert "trivial" not in score(model, trivial=False)
 
 
+@pytest.mark.parametrize("masked", [WHOLE, FEW])
+def test_the_random_object_is_the_mean_over_a_frames_objects(masked):
+    """Frame 0 shows two squares. The later ones show only the first, which two sentences mean."""
+    prepare(masked)
+    chance = score(given(masked), trivial=True)["trivial"]["random_object"]
+    later = len(masked) - 1
+    right = 3 * 0.5 + 2 * later
+    if masked == WHOLE:  # IoU counts only the frames that show the object
+        assert chance["j"] == round(right / (3 * len(masked)), 4)
+    frames = 3 + later * (2 if masked == WHOLE else 3)
+    assert chance["mean_iou"] == chance["precision_at_90"] == round(right / frames, 4)
+    assert chance["overall_iou"] == round(right / (3 * 1.5 + frames - 3), 4)
+
+
 def test_a_trivial_predictor_takes_one_visible_object():
     areas = {"1": 5, "2": 9, "3": 0, "1+2": 14}
-    chosen = [trivial_objects(text, areas, ["1+2"]) for text in "abcdefgh"]
-    assert {one["largest_object"] for one in chosen} == {"2"}
-    assert {one["random_object"] for one in chosen} == {"1", "2"}
-    assert set(trivial_objects("a", {"1": 0}, []).values()) == {""}
+    assert trivial_objects(areas, ["1+2"]) == {"largest_object": ["2"], "random_object": ["1", "2"]}
+    assert [*trivial_objects({"1": 0}, []).values()] == [[""], [""]]
 
 
 def test_a_case_of_one_frame_has_its_sentence_s_course_and_worst_frame():

@@ -13,7 +13,6 @@ import numpy as np
 import pandas as pd
 
 from losh.core.media.masks import Areas, areas_of, box_iou, box_of, decode, iou
-from losh.core.media.overlap import a2d_scores
 from losh.core.media.stores import Annotation
 from losh.data.clips.samples import Sample
 from losh.evaluate.average_precision import Queries, average_precision, queries_of
@@ -21,7 +20,7 @@ from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_s
 from losh.evaluate.mask_files import MaskNames, mask_png
 from losh.evaluate.mask_metrics import measure_mask
 from losh.evaluate.masks import SampleMasks
-from losh.evaluate.oracles import GROUPS, SINGLE_FRAME, Baselines
+from losh.evaluate.oracles import GROUPS, SINGLE_FRAME, Baselines, expected_scores
 from losh.evaluate.score_cache import Part
 from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, ShownMask, ShownSample
 from losh.inference.segmenter import SampleSet, frame_of
@@ -35,8 +34,8 @@ class ScoredSample:
 
     row: ExpressionRow
     queries: Queries
-    areas: dict[str, Areas]
-    """The model or a trivial baseline -> intersection and union of its mask with the true one."""
+    areas: dict[str, list[Areas]]
+    """The model or a trivial baseline -> intersection and union of each mask that it may take."""
     single_frame: float | None
     """Expected IoU of the best single-frame guess; None if unknown."""
 
@@ -113,8 +112,8 @@ def _score_sample(
     is_absent = setup.store.traits.may_be_absent and not truth.any()
     streams = setup.named_streams(predicted.streams)
     kind, single_frame = baselines.kind(sample, t, truths)
-    masks = {MODEL: decode(codes[best])} | baselines.masks(sample, truths)
-    areas = {name: areas_of(mask, truth) for name, mask in masks.items()}
+    own = areas_of(mask := decode(codes[best]), truth)
+    areas = {MODEL: [own]} | baselines.areas(sample, truths)
     right = None if is_absent else is_right_object(codes[best], truths.codes, sample.instance)
     has_box = sample.picture and not is_absent
     where = f"video {sample.video}, expression {sample.expression_id}, frame {t}"
@@ -128,8 +127,8 @@ def _score_sample(
         sample.long,
         sample.short,
         scores[best] if scores else None,
-        float(iou(*areas[MODEL])),
-        *areas[MODEL],
+        float(iou(*own)),
+        *own,
         kind=kind,
         is_absent=is_absent,
         right_object=right,
@@ -137,7 +136,7 @@ def _score_sample(
         missing_masks=1 if predicted.is_gap else None,
         sources=" ".join(map(quote, sample.sources)) or None,
         shown=ShownMask(t, codes[best], streams),
-        metrics=measure_mask(masks[MODEL], truth, sample=where),
+        metrics=measure_mask(mask, truth, sample=where),
         **vars(predicted.cost),
     )
     queries = queries_of(true_code, scores or [1.0], codes, is_absent)
@@ -147,8 +146,8 @@ def _score_sample(
 def _metrics(samples: list[ScoredSample]) -> dict[str, Any]:
     """Return all scores, those of the trivial predictors, and those by kind of expression."""
     areas = {name: [one.areas[name] for one in samples] for name in samples[0].areas}
-    scores = {name: a2d_scores(pairs) for name, pairs in areas.items()}
-    ious = pd.DataFrame({name: iou(*np.transpose(pairs)) for name, pairs in areas.items()})
+    scores = {name: expected_scores(choices) for name, choices in areas.items()}
+    ious = pd.DataFrame(areas).map(lambda choices: iou(*np.transpose(choices)).mean())
     if samples[0].single_frame is not None:
         ious[SINGLE_FRAME] = [one.single_frame for one in samples]
         scores[SINGLE_FRAME] = {"mean_iou": float(ious[SINGLE_FRAME].mean())}

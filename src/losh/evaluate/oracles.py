@@ -4,14 +4,14 @@ The best single-frame guess knows everything that one frame shows; it also decid
 sample a MovingShapes expression is. The trivial predictors hardly read the sentence.
 """
 
-import zlib
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 import numpy as np
 
 from losh.core.dataset_traits import traits_of
-from losh.core.media.masks import area, areas_of, iou
+from losh.core.media.masks import Areas, area, areas_of, encoded_areas, iou
+from losh.core.media.overlap import a2d_scores
 from losh.core.media.stores import Annotation, FrameStore
 from losh.data.clips.samples import Sample
 from losh.data.moving_shapes.scene import COLOURS, Scene
@@ -36,7 +36,6 @@ GROUPS: dict[str, tuple[str, ...]] = {
 OUTCOMES = ("good", "no_candidate", "wrong_choice", "poor_outline", "lost")
 """The kinds of a sentence on a whole video, by what became of it (the tool's `outcomes`)."""
 SINGLE_FRAME = "best_single_frame_guess"
-SEED = 0
 
 
 def candidates(scene: Scene, meaning: Meaning, frame: int) -> list[str]:
@@ -102,38 +101,38 @@ def kind_of_sample(kind: str, fitting: list[str]) -> str:
     return "place_or_relation" if len(fitting) == 1 else "motion"
 
 
-def random_object_of_named_colour(text: str, seen: list[str], objects: dict[str, dict]) -> str:
-    """Return a random object of the first colour in the text: its subject's colour.
+def objects_of_named_colour(text: str, seen: list[str], objects: dict[str, dict]) -> list[str]:
+    """Return the objects of the first colour in the text: its subject's colour.
 
-    Any object where the text names no colour, or no object of that colour is visible.
+    All objects where the text names no colour, or no object of that colour is visible.
 
     Args:
-        text: the expression. The choice depends on it, not on the order of calls.
         seen: the instances that are visible in the frame; at least one.
         objects: instance -> attributes, of the frame's video (`objects.json`).
     """
     colour = next((word for word in text.lower().split() if word in COLOURS), None)
-    fitting = [name for name in seen if objects[name]["colour"] == colour]
-    return _drawn(text, sorted(fitting or seen))
+    return [name for name in seen if objects[name]["colour"] == colour] or seen
 
 
-def _drawn(text: str, names: list[str]) -> str:
-    # crc32, not hash(): Python salts the latter anew in each process.
-    rng = np.random.default_rng((SEED, zlib.crc32(text.encode())))
-    return names[int(rng.integers(len(names)))]
-
-
-def trivial_objects(text: str, areas: dict[str, int], groups: Collection[str]) -> dict[str, str]:
-    """Return the object that each predictor takes in a frame; "" if the frame shows none.
+def trivial_objects(areas: dict[str, int], groups: Collection[str]) -> dict[str, list[str]]:
+    """Return the objects that each predictor takes equally often; [""] in a frame without any.
 
     Args:
-        text: the expression, which only seeds the random choice.
         areas: instance -> its pixels in the frame.
         groups: the instances that join several objects; none of them is taken.
     """
     names = sorted(name for name, area in areas.items() if area and name not in groups) or [""]
     largest = max(names, key=lambda name: areas.get(name, 0))
-    return {"largest_object": largest, "random_object": _drawn(text, names)}
+    return {"largest_object": [largest], "random_object": names}
+
+
+def expected_scores(choices: Sequence[Sequence[Areas]]) -> dict[str, float]:
+    """Return the `a2d_scores` of a predictor that takes each of a sample's choices equally often.
+
+    No choice is drawn: a few lucky draws would beat a trained model.
+    """
+    weights = [1 / len(areas) for areas in choices for _ in areas]
+    return a2d_scores([pair for areas in choices for pair in areas], weights)
 
 
 class Baselines:
@@ -152,23 +151,27 @@ class Baselines:
             video: read_truth(values) for video, values in store.index.get("scenes", {}).items()
         }
 
-    def masks(self, sample: Sample, truths: Annotation) -> dict[str, np.ndarray]:
-        """Predictor -> its mask, given the frame's true masks."""
+    def areas(self, sample: Sample, truths: Annotation) -> dict[str, list[Areas]]:
+        """Predictor -> intersection and union with the truth, of each object that it may take."""
         kind, objects = self.index["kind"], self.index.get("objects")
         is_own = traits_of(kind).has_own_labels
         if not (self.wanted and (is_own or objects is not None or kind == "a2d_sentences")):
             return {}
         areas = {name: area(code) for name, code in truths.codes.items()}
         groups = self.index["videos"][sample.video].get("unions", {})
-        chosen = trivial_objects(sample.long, areas, groups)
+        chosen = trivial_objects(areas, groups)
         if not is_own:
             del chosen["random_object"]
         if objects is not None:
             seen = [name for name in areas if areas[name]]
-            chosen["random_object_of_named_colour"] = random_object_of_named_colour(
+            chosen["random_object_of_named_colour"] = objects_of_named_colour(
                 sample.long, seen, objects[sample.video]
             )
-        return {predictor: truths.mask(name) for predictor, name in chosen.items()}
+        truth = truths.codes[sample.instance]
+        return {
+            predictor: [encoded_areas(truths.codes.get(name), truth) for name in names]
+            for predictor, names in chosen.items()
+        }
 
     def kind(self, sample: Sample, frame: int, truths: Annotation) -> tuple[str, float | None]:
         """Return the sample's kind, and the IoU that the best single-frame guess may expect.

@@ -4,13 +4,21 @@ from __future__ import annotations
 
 import zipfile
 from dataclasses import dataclass, field, replace
+from itertools import starmap
 from statistics import fmean
 from typing import Any
 
 import numpy as np
 import pandas as pd
 
-from losh.core.media.j_and_f import JF, Outlined, outlined, outlined_areas, outlined_j_and_f
+from losh.core.media.j_and_f import (
+    JF,
+    Outlined,
+    outlined,
+    outlined_areas,
+    outlined_code,
+    outlined_j_and_f,
+)
 from losh.core.media.masks import Areas, Rle, area, decode, encode_mask
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import add_to_zip
@@ -35,19 +43,23 @@ class _Annotation:
         self.mask, self.void = self.stored.mask, self.stored.void()
         self.areas = {name: area(code) for name, code in self.stored.codes.items()}
         self._outlines: dict[str, Outlined] = {}
-        self._pairs: dict[tuple[str, str], tuple[JF, Areas]] = {}
+        self._compared: dict[tuple[str, ...], tuple[JF, list[Areas]]] = {}
 
     def outline(self, instance: str) -> Outlined:
         if instance not in self._outlines:
-            self._outlines[instance] = outlined(self.mask(instance) & ~self.void)
+            code = self.stored.codes.get(instance)
+            self._outlines[instance] = (
+                outlined_code(code, self.void) if code else outlined(self.mask(instance))
+            )
         return self._outlines[instance]
 
-    def compare(self, chosen: str, instance: str) -> tuple[JF, Areas]:
-        """Score one true object as the prediction of another."""
-        if (chosen, instance) not in self._pairs:
-            pair = self.outline(chosen), self.outline(instance)
-            self._pairs[chosen, instance] = outlined_j_and_f(*pair), outlined_areas(*pair)
-        return self._pairs[chosen, instance]
+    def compare(self, choices: list[str], instance: str) -> tuple[JF, list[Areas]]:
+        """Score true objects as predictions of another: their mean J and F, and their areas."""
+        if (key := (instance, *choices)) not in self._compared:
+            pairs = [(self.outline(one), self.outline(instance)) for one in choices]
+            j, f = map(fmean, zip(*starmap(outlined_j_and_f, pairs), strict=True))
+            self._compared[key] = (j, f), [*starmap(outlined_areas, pairs)]
+        return self._compared[key]
 
 
 @dataclass
@@ -68,7 +80,8 @@ class _Frame:
     is_right: bool | None = None
     """Both of a user's video, where the object is visible; see `is_right_object`."""
     counts: Counts | None = None
-    trivial: dict[str, tuple[JF, Areas]] = field(default_factory=dict)
+    trivial: dict[str, tuple[JF, list[Areas]]] = field(default_factory=dict)
+    """Predictor -> see `_Annotation.compare`."""
 
 
 @dataclass
@@ -221,7 +234,7 @@ class VideoScorer:
             frame.areas = outlined_areas(*pair)
             frame.is_right = is_right_object(encode_mask(scored), truth.stored.codes, row.instance)
         if self.own_data and self.setup.params.trivial:
-            chosen = trivial_objects(row.text, truth.areas, unions)
+            chosen = trivial_objects(truth.areas, unions)
             frame.trivial = {name: truth.compare(x, row.instance) for name, x in chosen.items()}
         return frame
 

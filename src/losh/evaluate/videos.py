@@ -14,14 +14,14 @@ import pandas as pd
 
 from losh.core.media.decoding import NOTHING
 from losh.core.media.j_and_f import JF
-from losh.core.media.overlap import Overlap, a2d_scores
+from losh.core.media.overlap import Overlap
 from losh.core.runtime.files import atomic_write
 from losh.evaluate.davis import mean_scores
 from losh.evaluate.diagnostics import diagnostic_scores
 from losh.evaluate.instances import object_scores, plural_sentences
 from losh.evaluate.main_scores import ASSUMED, NO_OBJECT
 from losh.evaluate.mask_files import SUBMISSION_ZIP, merge_submissions
-from losh.evaluate.oracles import OUTCOMES
+from losh.evaluate.oracles import OUTCOMES, expected_scores
 from losh.evaluate.setup import ExpressionRow, ModelSetup, Result
 from losh.evaluate.video_scorer import VideoScorer
 
@@ -166,7 +166,7 @@ def _trivial_scores(rows: list[ExpressionRow]) -> dict[str, Any]:
     for name, parts in by_predictor.items():
         scores[name] = mean_scores((part["scores"]["j"], part["scores"]["f"]) for part in parts)
         if areas := [one for part in parts for one in part["areas"]]:
-            scores[name] |= a2d_scores(areas)
+            scores[name] |= expected_scores(areas)
     return {"trivial": scores} if scores else {}
 
 

@@ -14,13 +14,15 @@ paper leaves open are those of the benchmark's public evaluation
   harmonic mean. If both boundaries are empty F = 1; if one is, or nothing matches, F = 0.
 """
 
+from collections.abc import Sequence
 from math import ceil, hypot
 from typing import NamedTuple
 
 import cv2
 import numpy as np
 
-from losh.core.media.masks import Areas, iou
+from losh.core.media.masks import Areas, Rle, box_of, iou
+from losh.core.media.patches import sampled
 
 TOLERANCE = 0.008  # of the image's diagonal
 JF = tuple[float, float]
@@ -73,19 +75,37 @@ class Outlined(NamedTuple):
 
 def outlined(mask: np.ndarray) -> Outlined:
     """Find the boundary of a mask, bool `[H, W]`, for any number of comparisons."""
-    radius = tolerance_of(*mask.shape)
     if not mask.any():
         nothing = mask[:0, :0]
         return Outlined((0, 0), nothing, nothing, nothing, 0, 0)
     x, y, w, h = cv2.boundingRect(np.ascontiguousarray(mask, np.uint8))
-    margin = radius + 1  # no boundary lies more than a pixel outside the mask
-    top, left = max(y - margin, 0), max(x - margin, 0)
-    mask = np.ascontiguousarray(mask[top : y + h + margin, left : x + w + margin], bool)
+    box = _with_margin((x, y, x + w, y + h), mask.shape)
+    return _outlined_in(box, mask[box], mask.shape)
+
+
+def outlined_code(mask: Rle, void: np.ndarray) -> Outlined:
+    """Return `outlined` of an encoded mask outside `void`, at a cost that grows with its size."""
+    box = _with_margin([*map(int, box_of(mask))], void.shape)
+    rows, columns = (np.arange(part.start, part.stop) for part in box)
+    return _outlined_in(box, sampled(mask, rows, columns) & ~void[box], void.shape)
+
+
+def _with_margin(box: Sequence[int], size: Sequence[int]) -> tuple[slice, slice]:
+    left, top, right, bottom = box
+    margin = tolerance_of(*size) + 1  # no boundary lies more than a pixel outside the mask
+    return (
+        slice(max(top - margin, 0), min(bottom + margin, size[0])),
+        slice(max(left - margin, 0), min(right + margin, size[1])),
+    )
+
+
+def _outlined_in(box: tuple[slice, slice], pixels: np.ndarray, size: Sequence[int]) -> Outlined:
+    mask, radius = np.ascontiguousarray(pixels, bool), tolerance_of(*size)
     boundary, offsets = boundary_map(mask), np.arange(-radius, radius + 1) ** 2
     disk = (offsets[:, None] + offsets <= radius**2).astype(np.uint8)
     near = cv2.dilate(boundary.view(np.uint8), disk).view(bool)
     area, length = int(np.count_nonzero(mask)), int(np.count_nonzero(boundary))
-    return Outlined((top, left), mask, boundary, near, area, length)
+    return Outlined((box[0].start, box[1].start), mask, boundary, near, area, length)
 
 
 def _common(predicted: Outlined, true: Outlined) -> list[tuple[slice, ...]]:

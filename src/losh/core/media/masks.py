@@ -151,6 +151,14 @@ def areas_of(prediction: np.ndarray, truth: np.ndarray) -> Areas:
     return int(np.count_nonzero(prediction & truth)), int(np.count_nonzero(prediction | truth))
 
 
+def encoded_areas(prediction: Rle | None, truth: Rle) -> Areas:
+    """Return the `areas_of` two encoded masks; None is an empty one."""
+    if prediction is None:
+        return 0, area(truth)
+    both = area(coco_mask.merge([prediction, truth], intersect=True))
+    return both, area(prediction) + area(truth) - both
+
+
 def iou(intersection: ArrayLike, union: ArrayLike) -> np.ndarray:
     """Return intersection over union as float64; 1 where the union is empty.
 

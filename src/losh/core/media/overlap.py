@@ -12,11 +12,12 @@ from losh.core.media.masks import Areas, areas_of, iou
 THRESHOLDS = (0.5, 0.6, 0.7, 0.8, 0.9)  # of precision at K, as published
 
 
-def a2d_scores(areas: Sequence[Areas]) -> dict[str, float]:
+def a2d_scores(areas: Sequence[Areas], weights: Sequence[float] | None = None) -> dict[str, float]:
     """Compute the A2D-Sentences and JHMDB-Sentences scores (Gavrilyuk et al., CVPR 2018).
 
     Args:
         areas: of each sample's predicted and true mask.
+        weights: of the samples; None: all count once.
 
     Returns:
         `overall_iou` (sum of intersections / sum of unions: large objects weigh more), `mean_iou`,
@@ -30,10 +31,11 @@ def a2d_scores(areas: Sequence[Areas]) -> dict[str, float]:
         raise ValueError("no samples were scored")
     intersections, unions = np.array(areas, np.int64).T
     ious = iou(intersections, unions)
-    return {
-        "overall_iou": float(iou(intersections.sum(), unions.sum())),
-        "mean_iou": float(ious.mean()),
-    } | {f"precision_at_{round(100 * k)}": float((ious > k).mean()) for k in THRESHOLDS}
+    counts = np.ones(len(areas)) if weights is None else np.array(weights)
+    means = {"mean_iou": ious} | {f"precision_at_{round(100 * k)}": ious > k for k in THRESHOLDS}
+    return {"overall_iou": float(iou(counts @ intersections, counts @ unions))} | {
+        name: float(np.average(values, weights=counts)) for name, values in means.items()
+    }
 
 
 @dataclass
