@@ -197,7 +197,8 @@ def gain(folder: Path) -> pd.DataFrame:
     for dataset in (_CLIPS, _PAIRS):
         ours, theirs = (_samples(folder, runs, dataset) for runs in (losh, base))
         keys = [key for of, key in _SCORES.values() if of == dataset]
-        intervals |= {(dataset, k): x for k, x in paired_intervals(ours, theirs, keys).items()}
+        paired = paired_intervals(ours, theirs, keys, expanded=False)  # as the plans fixed it
+        intervals |= {(dataset, key): x for key, x in paired.items()}
     lines = []
     for name, place in _SCORES.items():
         low, high = intervals.get(place, (None, None))

@@ -35,6 +35,14 @@ def test_means_are_those_of_whole_clips():
     assert percentile_interval(np.arange(1001) / 1000) == pytest.approx((0.025, 0.975))
 
 
+def test_eight_videos_tell_equal_models_apart_in_about_one_of_twenty_tests():
+    gains = np.random.default_rng(0).normal(size=(8, 1000))
+    means = drawn_sums(gains).T / 8
+    for count, (least, most) in {8: (0.04, 0.08), None: (0.09, 0.15)}.items():
+        low, high = np.transpose([percentile_interval(one, count) for one in means])
+        assert least < np.mean((low > 0) | (high < 0)) < most
+
+
 def test_intervals_of_pairs_allow_for_the_recordings_that_they_share(tmp_path):
     """Each of 16 recordings is easy or hard, and every two of them form a pair."""
     rng, covered = np.random.default_rng(0), {True: 0, False: 0}
@@ -94,8 +102,8 @@ def means(rows: list[ExpressionRow], values: list[float]) -> np.ndarray:
     return sums[drawn].sum(axis=1) / counts[drawn].sum(axis=1)
 
 
-def bounds(drawn: np.ndarray) -> object:
-    return pytest.approx(percentile_interval(drawn), abs=1e-6)  # the table has six digits
+def bounds(drawn: np.ndarray, clips: int = 12) -> object:
+    return pytest.approx(percentile_interval(drawn, clips), abs=1e-6)  # the table has six digits
 
 
 @pytest.mark.parametrize("at_once", [2_000_000, 37])
@@ -126,9 +134,9 @@ def test_davis_has_them_by_expression_and_none_under_the_best_assignment(table_o
     intervals = score_intervals(table_of([row for rows in sets.values() for row in rows]), keys)
     assert set(intervals) == set(keys[3:])
     drawn = [means(rows, [row.j for row in rows]) for rows in sets.values()]
-    assert intervals["per_expression.annot1.j"] == bounds(drawn[0])
+    assert intervals["per_expression.annot1.j"] == bounds(drawn[0], 4)
     # The mean of the sets' means, of the same clips: not the mean over all expressions.
-    assert intervals["per_expression.mean.j"] == bounds((drawn[0] + drawn[1]) / 2)
+    assert intervals["per_expression.mean.j"] == bounds((drawn[0] + drawn[1]) / 2, 4)
 
 
 def test_kinds_and_splits_are_parts_of_the_samples(table_of):
@@ -146,7 +154,8 @@ def test_kinds_and_splits_are_parts_of_the_samples(table_of):
     keys = [*parts, "testB.mean_iou", "kinds.misleading.mean_iou"]
     intervals = score_intervals(table_of([*rows, single]), keys)
     assert intervals == {
-        key: bounds(means(part, [row.iou for row in part])) for key, part in parts.items()
+        key: bounds(means(part, [row.iou for row in part]), len({row.video for row in part}))
+        for key, part in parts.items()
     }
 
 
@@ -160,7 +169,7 @@ def test_differences_are_paired_clip_by_clip(table_of):
     assert set(intervals) == {"j", "f"}
     assert intervals["j"] == pytest.approx((0.01, 0.01), abs=1e-6)
     gains = [row.j - row.f for row in rows]
-    assert intervals["f"] == pytest.approx(percentile_interval(means(rows, gains)), abs=1e-5)
+    assert intervals["f"] == pytest.approx(percentile_interval(means(rows, gains), 4), abs=1e-5)
     assert paired_intervals(better, table_of(rows[1:]), ["j"]) == {}
     assert paired_intervals(better, table.drop(columns="frame"), ["j"]) == {}
 

@@ -1,6 +1,8 @@
 """95 % intervals of scores by the bootstrap over clips.
 
 Source: Efron and Tibshirani, "An Introduction to the Bootstrap", 1993, the percentile interval.
+It is too narrow for few clips, so it is expanded (Hesterberg, "What teachers should know about the
+bootstrap", 2015).
 Clips are drawn, not samples: the expressions and frames of one clip share objects and background,
 so their scores are correlated, and drawing single samples would make the interval too narrow.
 Where clips were cut from known recordings, as JHMDB's and its pairs were, the recordings are drawn.
@@ -12,6 +14,7 @@ from pathlib import Path
 
 import numpy as np
 import pandas as pd
+from scipy.special import ndtr, stdtrit
 
 from losh.core.media.masks import iou
 from losh.core.runtime.spreadsheets import read_cells
@@ -57,10 +60,17 @@ def drawn_sums(sums: np.ndarray, sources: Sequence[Sequence[str]] | None = None)
     return np.concatenate(parts)
 
 
-def percentile_interval(means: np.ndarray) -> Interval:
-    """Return the bounds between which 95 % of the means lie."""
-    tail = 100 * (1 - CONFIDENCE) / 2
-    low, high = np.percentile(means, [tail, 100 - tail])
+def percentile_interval(means: np.ndarray, count: int | None = None) -> Interval:
+    """Return the bounds between which 95 % of the means lie.
+
+    Args:
+        count: of the clips or recordings that were drawn from. The bounds then move outwards, as
+            far as those of Student's t interval lie beyond a normal one's.
+    """
+    tail = (1 - CONFIDENCE) / 2
+    if count:
+        tail = ndtr(np.sqrt(count / (count - 1)) * stdtrit(count - 1, tail))
+    low, high = np.quantile(means, [tail, 1 - tail])
     return float(low), float(high)
 
 
@@ -87,15 +97,18 @@ def score_intervals(table: pd.DataFrame, keys: Iterable[str]) -> dict[str, Inter
 
 
 def paired_intervals(
-    table: pd.DataFrame, other: pd.DataFrame, keys: Iterable[str]
+    table: pd.DataFrame, other: pd.DataFrame, keys: Iterable[str], expanded: bool = True
 ) -> dict[str, Interval]:
     """Return the 95 % interval of each score's difference, `table` minus `other`.
 
     The same clips are drawn for both. Empty where the two tables do not hold the same samples.
+
+    Args:
+        expanded: False gives the plain percentile interval.
     """
     if not {*SAMPLE} <= {*other.columns} or _samples(table) != _samples(other):
         return {}
-    return _intervals([table, other], keys)
+    return _intervals([table, other], keys, expanded)
 
 
 def _samples(table: pd.DataFrame) -> list[tuple[str, ...]]:
@@ -104,7 +117,9 @@ def _samples(table: pd.DataFrame) -> list[tuple[str, ...]]:
     return sorted(table[SAMPLE].itertuples(index=False, name=None))
 
 
-def _intervals(tables: list[pd.DataFrame], keys: Iterable[str]) -> dict[str, Interval]:
+def _intervals(
+    tables: list[pd.DataFrame], keys: Iterable[str], expanded: bool = True
+) -> dict[str, Interval]:
     """Bootstrap scores, of two tables their differences; none from a handful of clips."""
     # Scores of the same clips share the draws, which are most of the work.
     by_clips: dict[tuple[str, ...], dict[str, np.ndarray]] = {}
@@ -114,25 +129,25 @@ def _intervals(tables: list[pd.DataFrame], keys: Iterable[str]) -> dict[str, Int
             by_clips.setdefault(tuple(sums[0].index), {})[key] = np.hstack(sums)
     intervals = {}
     for clips, scores in by_clips.items():
-        if _are_few(clips, sources := _sources(tables, clips)):
+        if (count := _count(clips, sources := _sources(tables, clips))) < FEWEST_CLIPS:
             continue
         drawn = drawn_sums(np.hstack(list(scores.values())), sources)
         ends = np.cumsum([columns.shape[1] for columns in scores.values()])[:-1]
         for key, sums_of_draws in zip(scores, np.split(drawn, ends, axis=1), strict=True):
             means = _means(sums_of_draws, len(tables))
             if not np.isnan(means).any():  # a drawn test set may miss all clips of a part
-                intervals[key] = percentile_interval(means)
+                intervals[key] = percentile_interval(means, count if expanded else None)
     return intervals
 
 
 def has_few_clips(table: pd.DataFrame) -> bool:
     """Whether a table of samples has too few clips or recordings for an interval."""
     clips = [*table["video"].unique()]
-    return _are_few(clips, _sources([table], clips))
+    return _count(clips, _sources([table], clips)) < FEWEST_CLIPS
 
 
-def _are_few(clips: Sequence[str], sources: list[list[str]] | None) -> bool:
-    return len({name for names in sources for name in names} if sources else clips) < FEWEST_CLIPS
+def _count(clips: Sequence[str], sources: list[list[str]] | None) -> int:
+    return len({name for names in sources for name in names} if sources else clips)
 
 
 def _sources(tables: list[pd.DataFrame], clips: Sequence[str]) -> list[list[str]] | None:

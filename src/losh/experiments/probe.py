@@ -127,7 +127,7 @@ def _summary(table: pd.DataFrame) -> dict[str, dict[str, Any]]:
         for name in ("changed", "follows") if rows["clip"].nunique() > 1 else ():
             by_clip = rows.groupby("clip")[name].agg(["sum", "count"]).to_numpy(float)
             sums, counts = drawn_sums(by_clip).T
-            low, high = percentile_interval(sums / counts)
+            low, high = percentile_interval(sums / counts, len(by_clip))
             summary[kind][f"{name}_interval"] = {"low": low, "high": high}
     return summary
 
