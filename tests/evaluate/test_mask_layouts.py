@@ -141,7 +141,7 @@ def test_mevis_gives_a_missing_video_zero_also_where_its_object_is_absent():
 def test_a_model_that_skips_a_video_gets_a_subsets_scores(untrained):
     take_dataset("refer_youtube_vos")
     Path("data/frames/d/valid000000.zip").write_bytes(b"")
-    assert score(untrained, on_error="skip")["subset"] == "4 sample(s) skipped"
+    assert score(untrained, on_error="skip")["subset"].startswith("4 sample(s) skipped, ")
     assert "subset" in Path("metrics/main/d.json").read_text()
 
 

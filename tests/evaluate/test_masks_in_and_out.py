@@ -49,12 +49,14 @@ def test_our_masks_read_back_give_the_same_scores(kind, name, key, untrained):
     take_dataset(kind)
     ours, table = flat(score(untrained)), read_table(OUT / "expressions.csv")
     assert 0 < ours[key] < 1
+    had_zip = (OUT / "submission.zip").exists()
     with zipfile.ZipFile(shutil.copy(OUT / "masks.zip", "ours.zip")) as archive:
         assert name in archive.namelist()
     read = flat(score(masks_as_model("ours.zip"), pictures=1))
     assert read.pop("given_masks") == "ours.zip"
     # Only a model's masks are submitted.
-    assert bool(ours.pop("submission", "")) == (kind in ("refer_youtube_vos", "mevis"))
+    assert bool(ours.pop("submission", "")) == (kind == "mevis")
+    assert had_zip == (kind in ("refer_youtube_vos", "mevis"))
     assert read == {k: v for k, v in ours.items() if not k.endswith(("_queries", "_query"))}
     assert "ours.zip" in Path("metrics/main/d.json").read_text()
     assert not (OUT / "submission.zip").exists()

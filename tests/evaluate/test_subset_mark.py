@@ -7,12 +7,19 @@ from pathlib import Path
 import pytest
 from fixtures.dataset_fixtures import make_refer_youtube_vos
 from fixtures.mevis_fixture import make_mevis
-from fixtures.scored_datasets import score
+from fixtures.scored_datasets import score, take_dataset
 from fixtures.tiny_training import store_dataset
 
 from losh.core.params import PublishedParams
+from losh.data.datasets.published import mevis, refer_youtube_vos
 from losh.data.sample_digest import record_left_out
 from losh.evaluate.subset import mark_trial
+
+
+@pytest.fixture
+def tiny_is_whole(monkeypatch):
+    for reader in (mevis.Reader, refer_youtube_vos.Reader):
+        monkeypatch.setattr(reader, "counts", {})
 
 
 def store(monkeypatch, name, *gone):
@@ -25,6 +32,7 @@ def store(monkeypatch, name, *gone):
 
 
 @pytest.mark.integration
+@pytest.mark.usefixtures("tiny_is_whole")
 def test_missing_videos_count_where_they_are_scored_or_trained_on(untrained, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     lost = "train/JPEGImages/train000001"
@@ -39,6 +47,7 @@ def test_missing_videos_count_where_they_are_scored_or_trained_on(untrained, tmp
 
 
 @pytest.mark.integration
+@pytest.mark.usefixtures("tiny_is_whole")
 @pytest.mark.parametrize("fault", ["none", "a missing video", "a skipped video", "a trial"])
 def test_a_submission_is_named_and_called_incomplete(fault, untrained, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -54,3 +63,26 @@ def test_a_submission_is_named_and_called_incomplete(fault, untrained, tmp_path,
     assert "data/evaluate/d/submission.zip" in scores["submission"]
     assert ("incomplete" in scores["submission"]) == (fault != "none")
     assert ("subset" in scores) == (fault == "a trial")
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("kind", "missing"),
+    [
+        ("a2d_sentences", "of 6,654 published sentences missing"),
+        ("refcoco", "of 10,834 val sentences missing"),
+        ("refer_youtube_vos", "200 of 202 valid videos missing"),
+        ("mevis", "49 of 50 valid_u videos missing"),
+        ("refer_davis17", "of 30 valid videos missing"),
+    ],
+)
+def test_shortened_tables_give_a_subset_that_is_not_for_upload(
+    kind, missing, untrained, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    take_dataset(kind)
+    scores = score(untrained)
+    assert missing in scores["subset"]
+    # Refer-YouTube-VOS has all its masks here, so no score is lacking.
+    assert scores.get("submission", "").startswith("do not upload") == (kind == "mevis")
+    assert kind == "mevis" or "submission" not in scores

@@ -49,7 +49,8 @@ def left_out(root: Path, name: str, index: dict[str, Any], of_training: bool) ->
     for split, count in index.get("missing_videos", {}).items():
         if (split == "train") == of_training:
             label = "training" if of_training else split
-            yield f"{count['missing']:,} of {count['listed']:,} {label} {noun} missing"
+            what = count.get("of", noun)
+            yield f"{count['missing']:,} of {count['listed']:,} {label} {what} missing"
     if skipped := {one["file"] for one in index.get("skipped", ())}:
         table = read_expressions(root / "short_text" / f"{name}.csv")
         if damaged := skipped & set(table.loc[(table["split"] == "train") == of_training, "video"]):

@@ -31,6 +31,9 @@ def _submission_mark(setup: DatasetSetup, result: Result) -> dict[str, str]:
     name, table = setup.name, setup.expressions()
     only, missing = SERVER_SPLITS[setup.protocol], setup.store.index.get(MISSING, {})
     splits = {only} if only else {*table["split"], *missing} - {"train"}
+    submitted = [row for row in result.rows if row.split in splits]
+    if submitted and all(row.overlap is not None for row in submitted):
+        return {}  # their masks are public, so no score is lacking
     lacking = {*table["video"][table["split"].isin(splits)]} - {row.video for row in result.rows}
     if lacking or splits & missing.keys():
         return {SUBMISSION: _incomplete(name, "it lacks videos that the benchmark lists")}

@@ -563,7 +563,8 @@ def test_masks_are_read_where_no_file_can_be_locked(made, monkeypatch):
         ("jhmdb_sentences", "Rename_Images/catch", "test", (1, 4)),
     ],
 )
-def test_missing_videos_are_counted_by_split(kind, gone, split, counts, made):
+def test_missing_videos_are_counted_by_split(kind, gone, split, counts, made, monkeypatch):
+    monkeypatch.setattr(reader_class(kind), "counts", {})  # as if the tiny one were whole
     made(kind)
     assert "missing_videos" not in run(kind)["dataset.json"]
     shutil.rmtree(SOURCE / gone)

@@ -358,7 +358,7 @@ def _take_folder(name: str, params: FolderParams, scope: Scope) -> _Taken:
     return _Taken(reader, reader.videos(), dataset, text)
 
 
-def missing_videos(raw: Path) -> dict[str, dict[str, int]]:
+def missing_videos(raw: Path) -> dict[str, dict[str, Any]]:
     """Return the entry MISSING for a data/raw/<name> of a release that did not write it.
 
     Raises:
@@ -367,7 +367,7 @@ def missing_videos(raw: Path) -> dict[str, dict[str, int]]:
     reader, there = open_reader(raw), {video.video for video in downloaded_videos(raw)}
     if reader.kind == "folder":
         return _without_footage(reader.root, len(there))
-    return missing_by_split(reader, reader.videos(), there, {e.video for e in reader.expressions()})
+    return missing_by_split(reader, reader.videos(), there, reader.expressions())
 
 
 def _without_footage(folder: Path, videos: int) -> dict[str, dict[str, int]]:

@@ -17,7 +17,7 @@ from losh.core.media.images import decode_image
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
 from losh.data.datasets.formats import names_in
-from losh.data.datasets.reader import DatasetReader, Video
+from losh.data.datasets.reader import DatasetReader, Expression, Video
 from losh.data.datasets.sources import MISSING
 from losh.errors import UserError
 
@@ -52,8 +52,9 @@ class Report:
     notes: list[str] = field(default_factory=list)
     """Oddities that are no faults, and how they are read."""
 
-    missing: dict[str, dict[str, int]] = field(default_factory=dict)
-    """Split -> how many of its videos are `missing`, and how many are `listed`."""
+    missing: dict[str, dict[str, Any]] = field(default_factory=dict)
+    """Split -> how many of its videos are `missing`, and how many are `listed` as published; or of
+    what `of` names."""
 
     @property
     def complete(self) -> bool:
@@ -139,7 +140,7 @@ def validate(reader: DatasetReader, verify: str, scored_only: bool = False) -> R
     counts.update("expressions without an object" for e in described if e.instance == NOTHING)
     report.found = dict(sorted(counts.items()))
     report.faults["missing"] = sorted(listed_names - names)
-    report.missing = missing_by_split(reader, listed, names, {e.video for e in expressions})
+    report.missing = missing_by_split(reader, listed, names, expressions)
     report.faults["unknown"] = sorted({e.video for e in expressions} - listed_names)
     highest = max([_MOST_OBJECTS, *(int(e.instance) for e in described if e.instance.isdecimal())])
     decode = partial(_decode, reader, secrets.token_hex(8))
@@ -175,21 +176,41 @@ def _require_numbers(kind: str, files: Sequence[Path], highest: int) -> None:
 
 
 def missing_by_split(
-    reader: DatasetReader, listed: list[Video], there: set[str], described: set[str]
-) -> dict[str, dict[str, int]]:
-    """Return `Report.missing`. Where a split has masks, a video without them is missing too."""
+    reader: DatasetReader, listed: list[Video], there: set[str], expressions: Sequence[Expression]
+) -> dict[str, dict[str, Any]]:
+    """Return `Report.missing`. Where a split has masks, a video without them is missing too.
+
+    So is a published video or sentence that a shortened table does not list.
+    """
     masked = {video.split for video in listed if video.annotated}
+    described = {expression.video for expression in expressions}
     presence = reader.presence() or [
         (video.split, video.video in there and (bool(video.annotated) or video.split not in masked))
         for video in listed
         if video.video in described
     ]
-    found, missing = Counter(split for split, is_there in presence if is_there), {}
+    found, in_tables = (
+        Counter(s for s, is_there in presence if is_there),
+        Counter(x.split for x in listed),
+    )
+    missing: dict[str, dict[str, Any]] = {}
     for split, count in sorted(Counter(split for split, _ in presence).items()):
-        # Refer-YouTube-VOS's table of valid lists test's videos too.
-        count = min(count, reader.counts.get(f"{split} videos", count))
+        published = reader.counts.get(f"{split} videos", count)
+        # A training video may have no sentence that is used. Refer-YouTube-VOS's table of valid
+        # lists test's videos too.
+        is_whole = split == "train" and in_tables[split] >= published
+        count = min(count, published) if is_whole else published
         if found[split] < count:
             missing[split] = {"missing": count - found[split], "listed": count}
+    sentences = {
+        f"{split} expressions": n for split, n in Counter(x.split for x in expressions).items()
+    }
+    if "expressions" in reader.counts:  # of all splits, though only the scored ones may be wanted
+        sentences["expressions"] = len(reader.expressions())
+    for what, count in sentences.items():
+        split, published = what.rpartition(" ")[0] or "published", reader.counts.get(what, 0)
+        if count < published and split not in missing:
+            missing[split] = {"missing": published - count, "listed": published, "of": "sentences"}
     return missing
 
 

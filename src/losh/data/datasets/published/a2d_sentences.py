@@ -74,6 +74,8 @@ class Reader(DatasetReader):
     @property
     def counts(self) -> dict[str, int]:
         """Published counts, without one faulty row of 6,655 and without unused videos."""
+        if self.kind == "moving_shapes":  # it has only the layout
+            return {}
         return {"videos": 3782 - len(self.unused), "expressions": 6654, "annotated frames": 11860}
 
     @cached_property
