@@ -130,3 +130,8 @@ def test_an_edit_makes_frames_and_flow_again_and_nothing_else_does(
     both(TINY_FLOW.model_copy(update={"iterations": 3, "batch_size": 1}))
     (line,) = (line for line in capsys.readouterr().out.splitlines() if "starts over" in line)
     assert "compute_flow@tiny: starts over, because flow.iterations (was 2) changed" in line
+    assert "stop now" in line
+    monkeypatch.setattr("losh.core.reuse.video_cache.project_folder", lambda: Path("/elsewhere"))
+    both(TINY_FLOW.model_copy(update={"iterations": 4}))
+    said = capsys.readouterr().out
+    assert "starts over" in said and "stop now" not in said  # a copy removes nothing

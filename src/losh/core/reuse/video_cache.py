@@ -155,6 +155,7 @@ def note_settings(
     values = key.params | {name: section.model_dump(mode="json", exclude=key.exempt)}
     others = {k: str(x) for k, x in (recipe or {}).items() if k not in type(section).model_fields}
     now, then = {"params": values, "files": key.files | others}, read_item(file)
+    prunes = project_folder() == Path.cwd()  # an experiment's copy leaves the project's items
     if not is_reused and (count := len(list(items.glob("*.json")))):
         edited = ["the release of LoSh"]
         if then:
@@ -162,9 +163,9 @@ def note_settings(
             edited += changed_files(then["files"], key.files | others)
         say_status(
             f"{stage}@{dataset}: starts over, because {some_of(edited, _NAMED) or 'the videos'} "
-            f"changed. To keep the {count} finished video(s), stop now and undo that"
+            "changed" + f". To keep the {count} finished video(s), stop now and undo that" * prunes
         )
-    if not then or project_folder() == Path.cwd():  # an experiment leaves the project's items
+    if not then or prunes:
         write_item(file, now)
 
 
