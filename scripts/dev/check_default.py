@@ -24,7 +24,7 @@ from losh.experiments.runs import cached_output, dvc
 from losh.report.provenance import Provenance
 
 SCORES = Path("metrics/eval/moving_shapes.json")
-RECORDED = Path("metrics/ablation.csv")
+RECORDED = Path("metrics/default_ablation.csv")
 WITHOUT_LOSH = (
     *("model.short_stream=false", "train.losses.consistency=0"),
     *("train.learning_rate=5.0e-5", "train.backbone_learning_rate=5.0e-5"),

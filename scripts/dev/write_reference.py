@@ -6,15 +6,15 @@ between them. The files of `make params` are written too.
 
 import csv
 import json
-import random
 import re
 import subprocess
 from collections.abc import Iterable, Iterator
 from importlib import import_module
 from pathlib import Path
-from statistics import mean, quantiles
+from statistics import mean
 from typing import Any
 
+import numpy as np
 import typer
 
 from losh.cli import app
@@ -22,7 +22,7 @@ from losh.core.params.datasets import published_kinds
 from losh.core.params.write import PARAMS, generated
 from losh.core.recipes import TEMPLATE, TEMPLATE_SUMMARY, recipe_files
 from losh.data.datasets import published
-from losh.evaluate.bootstrap import FEWEST_CLIPS
+from losh.evaluate.bootstrap import FEWEST_CLIPS, drawn_sums, percentile_interval
 
 ROOT = Path(__file__).resolve().parents[2]
 BLOCK = re.compile(r"^(<!-- table: (\w+) -->\n).*?^(<!-- end -->)", re.MULTILINE | re.DOTALL)
@@ -76,8 +76,6 @@ def git(*words: str) -> str:
 def recorded(name: str) -> Any:
     """Read a file of metrics/: a JSON's value, or the rows of a CSV or of JSON lines."""
     text = (ROOT / "metrics" / name).read_text(encoding="utf-8")
-    if name == "ablation.csv":  # `losh ablation show` adds a user's own runs to the working copy
-        text = git("show", ":./metrics/ablation.csv")
     if name.endswith(".csv"):
         return list(csv.DictReader(text.splitlines()))
     return [*map(json.loads, text.splitlines())] if name.endswith(".jsonl") else json.loads(text)
@@ -174,9 +172,8 @@ def _interval(group: list[list[dict[str, str]]]) -> str:
     if len(group) < FEWEST_CLIPS:
         return "too few videos"
     scores = [[(float(row["j"]) + float(row["f"])) / 2 for row in video] for video in group]
-    draw = random.Random(0)
-    samples = (draw.choices(scores, k=len(scores)) for _ in range(2000))
-    low, *_, high = quantiles((sum(map(sum, s)) / sum(map(len, s)) for s in samples), n=40)
+    sums, counts = drawn_sums(np.array([(sum(video), len(video)) for video in scores])).T
+    low, high = percentile_interval(sums / counts, len(scores))
     return f"{low:.2f} to {high:.2f}"
 
 
@@ -383,7 +380,7 @@ def default() -> str:
     for name, (row, weights) in runs.items():
         where = {"row": row, "changes": "", "weights": weights}
         iou, stability = (
-            mean(column("ablation.csv", x, **where)) for x in ("mean_iou", "stability")
+            mean(column("default_ablation.csv", x, **where)) for x in ("mean_iou", "stability")
         )
         more = recorded("default.json")["rows"][weights or row]
         inside = mean(more["inside"]) if "inside" in more else ""

@@ -140,7 +140,7 @@ def test_a_row_is_known_by_its_parameters_whatever_its_name(changes):
 
 
 def test_the_shipped_lines_give_the_recorded_effect(tmp_path, monkeypatch):
-    (file := tmp_path / "ablation.csv").write_text(git("show", ":./metrics/ablation.csv"))
+    (file := tmp_path / "ablation.csv").write_text(git("show", ":./metrics/default_ablation.csv"))
     recorded = json.loads(git("show", ":./metrics/losh_effect.json"))["moving_shapes"]["sgmg"]
     monkeypatch.chdir(tmp_path)  # where no commit is at hand
     runs = newest(table := read_table(file))

@@ -2,11 +2,13 @@
 
 import json
 import re
+import shutil
 from pathlib import Path
 
 import pandas as pd
 import pytest
 import yaml
+from fixtures.dataset_fixtures import one_line_error
 from fixtures.repository import git
 from fixtures.tiny_training import shipped
 from PIL import Image
@@ -39,21 +41,21 @@ def samples(rev, _):
 def shown(tmp_path, monkeypatch, capsys):
     """Return a function that shows three seeds of two rows, beside our shipped records."""
     (tmp_path / "metrics").mkdir()
-    for name in ("metrics/ablation.csv", "metrics/losh_effect.json"):
+    for name in ("metrics/default_ablation.csv", "metrics/losh_effect.json"):
         (tmp_path / name).write_text(git("show", f":./{name}"))
     (tmp_path / "params.yaml").write_text(yaml.safe_dump(RAW))
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("losh.experiments.ablation.show.read_samples", samples)
 
-    def shown(shortened=0.5, is_here=True):
+    def shown(shortened=0.5, is_here=True, dataset="mine", rows=("base", "all")):
         runs = [Experiment("main", "success", "main", flat(RAW), {})]
-        for name, row in plan(check_params(RAW), [0, 1, 2], [], wanted=["base", "all"]).items():
+        for name, row in plan(check_params(RAW), [0, 1, 2], [], wanted=[*rows]).items():
             gain = ("all" in name) * (1 + (row[SEED] - 1) / 100)
             scores = {"mean_iou": 0.5 + 0.05 * gain}
             for key, x in GAINS.items():
                 scores[f"sets.{key}.mean_iou"] = 0.5 + x * gain
                 scores[f"sets.{key}.right_object"] = 0.5 + x * gain / 2
-            about = name, "success", "main", flat(RAW) | row, {"mine": scores}, name, "0123456"
+            about = name, "success", "main", flat(RAW) | row, {dataset: scores}, name, "0123456"
             runs.append(Experiment(*about, training={SHORTENED: shortened} if gain else {}))
         found = runs if is_here else []
         monkeypatch.setattr("losh.experiments.ablation.show.read_experiments", lambda **_: found)
@@ -77,7 +79,27 @@ def test_each_set_has_both_scores_with_both_tests(shown):
     assert "| looks | 0.700 | **+0.200**" in re.sub(" +", " ", shown(is_here=False))
 
 
+@pytest.mark.parametrize("began_with_ours", [False, True])
+def test_the_shipped_runs_stay_out_of_a_users_table(shown, began_with_ours):
+    Path("params.yaml").write_text(yaml.safe_dump(RAW | {"datasets": {"moving_shapes": {}}}))
+    effect, ours = (
+        Path("metrics/losh_effect.json").read_text(),
+        Path("metrics/default_ablation.csv"),
+    )
+    if began_with_ours:
+        shutil.copy(ours, "metrics/ablation.csv")
+    with one_line_error("no experiment"):
+        shown(is_here=False)
+    said = shown(dataset="moving_shapes", rows=["all"])
+    assert "0.550" in said and "0.610" not in said and "left out" not in said
+    assert "0.610" not in Path("metrics/ablation.tex").read_text()
+    lines = len(pd.read_csv("metrics/ablation.csv"))
+    assert lines == 3 + began_with_ours * len(pd.read_csv(ours))
+    assert Path("metrics/losh_effect.json").read_text() == effect
+
+
 def test_other_datasets_are_counted_and_their_records_stay(shown):
+    Path("metrics/default_ablation.csv").rename("metrics/ablation.csv")
     ours = pd.read_csv("metrics/ablation.csv").drop(columns="amounts")  # these become JSON
     effect = json.loads(Path("metrics/losh_effect.json").read_text())
     said = shown()
@@ -90,6 +112,7 @@ def test_other_datasets_are_counted_and_their_records_stay(shown):
 
 
 def test_a_dataset_without_runs_gets_no_table_of_another(shown):
+    Path("metrics/default_ablation.csv").rename("metrics/ablation.csv")
     said = shown(is_here=False)
     assert "have no run" in said and "|" not in said
 

@@ -89,7 +89,6 @@ def test_pretrained_is_one_run_for_all_seeds_and_settings_of_the_training(recipe
     def row(*changes, seeds=(0,)):
         rows = plan(check_params(raw), [*seeds], [*changes], wanted=["pretrained", "base"])
         assert len(rows) == 1 + len(seeds)
-        assert rows == plan(check_params(raw), [*seeds], [*changes], wanted=["losh_sam2", "base"])
         return rows[pretrained.NAME]
 
     assert row() == row("train.epochs=2", "model.d_model=64", seeds=(3, 4))

@@ -23,7 +23,7 @@ from losh.train.training import train
 pytestmark = pytest.mark.integration
 
 SCRIPT = runpy.run_path(str(ROOT / "scripts/dev/check_default.py"))
-LOSH, CONTROL, RECORDED = "src/true-1", "src/false-0", "metrics/ablation.csv"
+LOSH, CONTROL, RECORDED = "src/true-1", "src/false-0", "metrics/default_ablation.csv"
 FILES = {
     "dvc.yaml": """
 stages:

@@ -15,7 +15,7 @@ app = typer.Typer(help="Measure each part of the method: trainings without it, a
 def queue(
     rows: Annotated[
         list[str] | None,
-        typer.Option(help="only these, such as losh_sam2 base all, or --rows=-PART"),
+        typer.Option(help="only these, such as pretrained base all, or --rows=-PART"),
     ] = None,
     base: Annotated[str | None, typer.Option(help="base pipeline (default: model.base)")] = None,
     seeds: Annotated[

@@ -20,13 +20,12 @@ from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.layout import PACKAGE, SOURCE
 from losh.errors import UserError
 from losh.experiments.references import project_prefix
+from losh.migrations.ablation import EDITED, edited_folders
 from losh.report.control import BASE, RULE, params_digest
 
 _MARK = "losh ablation "
 """The beginning of a row's commit message. The JSON of an `Origin` follows."""
 _FOLDERS, _INSTALLED = ("src", "stages"), "the installed losh"
-_EDITED = "edited during "
-"""In place of the digest of a folder that changed while a row ran. The row's commit follows."""
 _DIGITS = 8
 
 
@@ -45,20 +44,16 @@ class Origin:
 
     @classmethod
     def of_commit(cls, rev: str) -> "Origin":
-        """Read the code from a commit, and the rest from its message, if it is a row's.
-
-        Up to 0.17.0, rows ran in the workspace, and DVC committed the code of their end. If the
-        start had other code, nothing tells which a stage ran, so the run gets digests of its own.
-        """
+        """Read the code from a commit, and the rest from its message, if it is a row's."""
         recorded, message = cls(), git(Path(), "log", "-1", "--format=%s", rev, "--") or ""
         if message.startswith(_MARK):
             with suppress(TypeError, ValueError):  # the user's own words
                 recorded = cls(**json.loads(message.removeprefix(_MARK)))
         code = _code_at(rev)
         files = code | {name: one for name, one in recorded.files.items() if name not in _FOLDERS}
-        changed = [name for name in _FOLDERS if recorded.files.get(name) != code.get(name)]
-        if recorded.trees and changed and not recorded.has_code_of(rev):
-            files |= dict.fromkeys(changed, _EDITED + rev[:_DIGITS])
+        edited = edited_folders(recorded.files, code, _FOLDERS, rev[:_DIGITS])
+        if recorded.trees and edited and not recorded.has_code_of(rev):
+            files |= edited
         return replace(recorded, files=files)
 
     @classmethod
@@ -107,7 +102,7 @@ class Origin:
         """
         names = (self.files.keys() | run.files.keys()) - {*_FOLDERS}
         changed = {name for name in names if self.files.get(name) != run.files.get(name)}
-        is_known = run.project == self.project and _EDITED not in " ".join(run.files.values())
+        is_known = run.project == self.project and EDITED not in " ".join(run.files.values())
         changes = set()
         if not is_known or _INSTALLED in changed or not self.has_code_of(rev):
             changes.add("code")

@@ -1,4 +1,4 @@
 """Read what earlier releases stored: params.yaml, recipes, model files and unpacked datasets.
 
-It imports nothing else of the package. `losh upgrade` and the ablation keep the migrations that do.
+It imports nothing else of the package. `losh upgrade` keeps the migrations that do.
 """

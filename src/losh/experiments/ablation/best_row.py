@@ -6,10 +6,10 @@ from typing import Any
 import pandas as pd
 
 from losh.core.runtime.plugin import has_tool
+from losh.evaluate.main_scores import SCORED
 from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.comparison import HEADINGS, row_names, summarise
 from losh.experiments.ablation.results import GROUP
-from losh.report.comparability import SCORED
 from losh.report.control import RULE, SWITCHES
 
 _OPTIONS = {RULE: "long", "evaluate.threshold": 0.5, "evaluate.refine": None}

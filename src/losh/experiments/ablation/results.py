@@ -6,7 +6,7 @@ Experiments belong to one clone, the CSV is committed. Runs of another machine t
 import json
 import re
 from collections.abc import Iterable
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -17,12 +17,24 @@ from losh.core.configuration import parse_yaml
 from losh.core.dotted import flat
 from losh.core.runtime.git import text_at
 from losh.errors import UserError, some_of
+from losh.evaluate.main_scores import SCORED
 from losh.evaluate.mask_metrics import MASK_METRICS
-from losh.experiments.ablation import earlier_lines, pretrained
-from losh.experiments.ablation.rows import _AMOUNTS, BASE, RULE, SEED, row_of, rows_among
+from losh.experiments.ablation import pretrained
+from losh.experiments.ablation.rows import (
+    _AMOUNTS,
+    BASE,
+    ROWS,
+    RULE,
+    SEED,
+    SWITCHES,
+    row_of,
+    rows_among,
+    valid_params,
+)
 from losh.experiments.identity import Origin, shared_parameters
 from losh.experiments.runs import Experiment, cached_output
-from losh.report.comparability import SCORED, TRAINED, RunData
+from losh.migrations import ablation as earlier_lines
+from losh.report.comparability import TRAINED, RunData
 from losh.report.control import SET_BY_ROWS, params_digest
 from losh.report.provenance import changed_code
 from losh.report.scores import as_text
@@ -171,12 +183,23 @@ def read_table(path: Path, here: pd.DataFrame | None = None) -> pd.DataFrame:
 
 def _missing_identity(line: pd.Series) -> dict[str, str]:
     if line["parameters"]:
-        return {} if line["usual_amounts"] else earlier_lines.amounts_as_json(line)
+        return {} if line["usual_amounts"] else earlier_lines.amounts_as_json(line, parse_yaml)
     if not (start := _params_at(line["start"])):
         return {}
-    params = earlier_lines.guessed_params(line, start)
+    amounts_of = partial(_amounts_of_row, line["row"], start)
+    params = earlier_lines.guessed_params(line, start, parse_yaml, amounts_of)
     identity = _identity(params, start, Origin.of_commit(line["start"]), [])
     return identity | {"settings": params_digest_at(line["start"], line["base"])}
+
+
+def _amounts_of_row(row: str, start: dict[str, Any], params: dict[str, Any]) -> dict[str, float]:
+    """Return the usual amounts of a row's parts, and 0 for the other parts."""
+    parts, usual = {*ROWS[row][0]} if row in ROWS else set(), _usual_amounts(start)
+    # None for the parameters of an earlier release, or with a removed key.
+    without = valid_params(params | {SWITCHES["consistency"]: 0})
+    if without and not without.train.consistency_has_weights:
+        parts.discard("consistency")
+    return {key: usual[key] if part in parts else 0 for part, (key, _) in _AMOUNTS.items()}
 
 
 def _params_at(commit: str) -> dict[str, Any]:

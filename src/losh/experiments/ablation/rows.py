@@ -254,13 +254,12 @@ def plan(
         changes: `KEY=VALUE` for every row. A loss's weight, or the probability of short
             texts, applies where that part is on; the rule to the rows that are not about it.
         base: the base pipeline; None: `model.base`.
-        wanted: rows; None: all but `losh_sam2` (or `pretrained`), which fetches weights.
+        wanted: rows; None: all but `pretrained`, which fetches weights.
 
     Raises:
         UserError: a row is unknown, or is `all` under the current rule; a change is not a
             KEY=VALUE, or switches a part in every row.
     """
-    wanted = wanted and [pretrained.ROW if row == pretrained.MODEL else row for row in wanted]
     given: dict[str, Any] = {}
     for change in changes:
         key, sign, value = change.partition("=")
@@ -300,7 +299,7 @@ def plan(
     if unknown := [row for row in wanted or [] if row not in (pretrained.ROW, *rows)]:
         raise UserError(
             f"--rows {unknown[0]}: these parameters have no such row",
-            f"Use {', '.join([pretrained.MODEL, *rows])}",
+            f"Use {', '.join([pretrained.ROW, *rows])}",
         )
     # Other changes get other names, for those who read `dvc exp show`.
     suffix = f"-{fingerprint(sorted(changes))[:6]}" if changes else ""
@@ -327,7 +326,7 @@ def _pretrained(params: Params, given: dict[str, Any]) -> dict[str, dict[str, An
     """Plan that row with those of the `given` values that it needs; nothing without the tool."""
     if not has_tool():
         print(
-            f"note: the row {pretrained.MODEL} is left out: it needs the video tool",
+            f"note: the row {pretrained.ROW} is left out: it needs the video tool",
             file=sys.stderr,
         )
         return {}

@@ -28,6 +28,7 @@ _ROW = ["base", "row", "seed", "parameters", "amounts"]
 """Columns that are equal where a row was run again."""
 _RUN = [*_ROW, "dataset", "code", *DATA]
 """Columns that are equal where it ran the same again."""
+SHIPPED = Path("metrics/default_ablation.csv")
 BEGIN, END = "<!-- from here on written by `losh ablation show` -->", "<!-- to here -->"
 
 
@@ -42,18 +43,19 @@ def show() -> None:
     path, experiments = Path("metrics/ablation.csv"), read_experiments(all_commits=True)
     here = results.runs_of(experiments)
     earlier = results.read_table(path, here)
-    if here.empty and earlier.empty:
+    earlier = earlier.assign(here=False)
+    if here.empty and _without_shipped(earlier).empty:
         raise UserError(
             f"no experiment of the ablation is here, and {path} has no run",
             "Run `losh ablation queue`, then `dvc queue start`",
         )
     # A failure counts until its row is started again.
     here = here[(here["state"] != "failed") | ~here.duplicated(_ROW)]
-    here, earlier = here.assign(here=True), earlier.assign(here=False)
+    here = here.assign(here=True)
     everything = pd.concat([part for part in (here, earlier) if len(part)], ignore_index=True)
     order = ["base", "changes", "row", "weights", "seed", "dataset"]
-    runs = results.newest(everything).sort_values(order, key=_place)
-    lines, distinct = _lines(everything, runs.index), everything.drop_duplicates(_RUN)
+    runs = results.newest(own := _without_shipped(everything)).sort_values(order, key=_place)
+    lines, distinct = _lines(everything, runs.index), own.drop_duplicates(_RUN)
     datasets = project_params().get("datasets") or {}
 
     def is_shown(part: str) -> bool:  # a run without scores names no dataset
@@ -86,7 +88,8 @@ def show() -> None:
     if not by_score:
         return
     record = path.with_name("losh_effect.json")
-    effects = {key: one for key, one in _recorded(record).items() if not is_shown(key)}
+    controlled = {part.partition(" ")[0] for part in runs["dataset"][runs["row"] == "base"]}
+    effects = {k: x for k, x in _recorded(record).items() if k.partition(" ")[0] not in controlled}
     written = [page := path.with_suffix(".md")]
     for score, part in by_score.items():
         if score:
@@ -103,6 +106,14 @@ def show() -> None:
     print(f"\nwrote {', '.join(map(str, written))}")
     if kept := int((~runs["here"]).sum()):
         print(f"\nkept from {path}, their experiments are not here: {kept} (delete a line there)")
+
+
+def _without_shipped(runs: pd.DataFrame) -> pd.DataFrame:
+    """Leave out our own runs, with which a clone's metrics/ablation.csv began up to 0.19.0."""
+    keys, shipped = [*COLUMNS, "mean_iou"], results.read_table(SHIPPED)
+    ours = {*shipped[keys].itertuples(index=False)}
+    lines = pd.Series([*runs[keys].itertuples(index=False)], runs.index, object)
+    return runs[runs["here"] | ~lines.isin(ours)]
 
 
 def _place(column: pd.Series) -> pd.Series:

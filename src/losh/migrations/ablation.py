@@ -1,4 +1,4 @@
-"""Complete the lines of metrics/ablation.csv that earlier releases wrote.
+"""Complete the lines of metrics/ablation.csv, and the rows' commits, of earlier releases.
 
 Up to 0.14.0, a line said what ran only by its commit and the words of `changes` and `weights`.
 In 0.15.0, `amounts` was such words too.
@@ -6,36 +6,52 @@ In 0.15.0, `amounts` was such words too.
 
 import json
 import re
+from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 import pandas as pd
 
-from losh.core.configuration import parse_yaml
-from losh.experiments.ablation.rows import _AMOUNTS, BASE, ROWS, SWITCHES, valid_params
-
+EDITED = "edited during "
+"""In place of the digest of a folder that changed while a row ran. The row's commit follows."""
+Parse = Callable[[str], Any]
+"""Reads YAML."""
 _STARTED = ["base", "start", "changes"]
 _SHARED = {"parameters": _STARTED, "amounts": [*_STARTED, "row", "weights"]}
 """A column -> those by which 0.14.0 took runs for equal in it."""
 
 
-def guessed_params(line: pd.Series, start: dict[str, Any]) -> dict[str, Any]:
-    """Guess a line's parameters from its commit's. `changes` does not list removed keys."""
-    params = start | {BASE: line["base"]} | _values(line["changes"])
-    parts = {*ROWS[line["row"]][0]} if line["row"] in ROWS else set()
-    # None for the parameters of an earlier release, or with a removed key.
-    without = valid_params(params | {SWITCHES["consistency"]: 0})
-    if without and not without.train.consistency_has_weights:
-        parts.discard("consistency")
-    for part, (key, usual) in _AMOUNTS.items():
-        params[key] = (start.get(key) or usual) if part in parts else 0
-    return params | _values(line["weights"])
+def guessed_params(
+    line: pd.Series,
+    start: dict[str, Any],
+    parse: Parse,
+    amounts_of: Callable[[dict[str, Any]], dict[str, float]],
+) -> dict[str, Any]:
+    """Guess a line's parameters from its commit's. `changes` does not list removed keys.
+
+    Args:
+        amounts_of: returns the usual weights of the line's row under some parameters.
+    """
+    params = start | {"model.base": line["base"]} | _values(line["changes"], parse)
+    return params | amounts_of(params) | _values(line["weights"], parse)
 
 
-def amounts_as_json(line: pd.Series) -> dict[str, str]:
+def amounts_as_json(line: pd.Series, parse: Parse) -> dict[str, str]:
     """Return `amounts` and `usual_amounts` of a line that lacks the second."""
-    amounts = json.loads(text) if (text := line["amounts"]).startswith("{") else _values(text)
-    usual = {key: value for key, value in amounts.items() if key not in _values(line["weights"])}
+    text, named = line["amounts"], _values(line["weights"], parse)
+    amounts = json.loads(text) if text.startswith("{") else _values(text, parse)
+    usual = {key: value for key, value in amounts.items() if key not in named}
     return {"amounts": json.dumps(amounts), "usual_amounts": json.dumps(usual)}
+
+
+def edited_folders(
+    at_start: Mapping[str, str], at_end: Mapping[str, str], folders: Collection[str], rev: str
+) -> dict[str, str]:
+    """Return digests of their own for the folders of code that changed while a row ran.
+
+    Up to 0.17.0, rows ran in the workspace, and DVC committed the code of their end. If the start
+    had other code, nothing tells which a stage ran.
+    """
+    return {name: EDITED + rev for name in folders if at_start.get(name) != at_end.get(name)}
 
 
 def corrected(
@@ -75,7 +91,7 @@ def _key(line: dict[Any, Any], columns: list[str]) -> tuple[Any, ...]:
     return tuple(None if pd.isna(line[name]) else line[name] for name in columns)
 
 
-def _values(words: str) -> dict[str, Any]:
+def _values(words: str, parse: Parse) -> dict[str, Any]:
     """Read KEY=VALUE KEY=VALUE, where a value may have spaces."""
     _, *parts = re.split(r"(?:^| )(\w+\.[\w.-]+|trial)=", words)
-    return {key: parse_yaml(text) for key, text in zip(parts[::2], parts[1::2], strict=True)}
+    return {key: parse(text) for key, text in zip(parts[::2], parts[1::2], strict=True)}
