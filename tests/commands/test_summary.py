@@ -105,6 +105,11 @@ def test_an_untrained_file_is_named_by_what_it_holds(shown, tmp_path):
     assert "referformer 0.500" in str(lines) and "LoSh" not in str(lines)
 
 
+def test_the_scores_name_their_split(shown):
+    lines, _ = shown({"mean_iou": 0.5, "scored_samples": {"valid_u": "9 samples"}} | COUNTS)
+    assert "folder valid_u: " in str(lines)
+
+
 def test_a_submission_without_public_masks_is_named_in_place_of_scores(shown):
     advice = "upload data/evaluate/folder/submission.zip to get it"
     lines, page = shown({"samples": 0, "skipped": 0, "submission": advice})

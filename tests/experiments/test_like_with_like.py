@@ -86,6 +86,13 @@ def test_scores_of_an_earlier_release_are_told_apart_by_their_number(tmp_path):
     assert "3 samples against 4" in " ".join(Page(page).text)
 
 
+def test_compare_names_a_datasets_only_split(monkeypatch, capsys):
+    run = {}, {"mean_iou": 0.5, "samples": 2, "scored_samples": {"valid_u": "2 samples, aa"}}, {}
+    shown_by_dvc(monkeypatch, workspace=run, main=run)
+    compare()
+    assert "folder valid_u" in capsys.readouterr().out
+
+
 def test_compare_marks_the_rows_of_other_data(monkeypatch, capsys):
     monkeypatch.setenv("COLUMNS", "200")
     shown_by_dvc(

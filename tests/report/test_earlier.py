@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from report.made_by_hand import NASTY, Page, make_root, page_of, put
 
+from losh.report.page import write_stage_page
 from losh.report.scores import intervals_of, score_rows
 
 NAME = "jhmdb_sentences"
@@ -117,3 +118,18 @@ def test_a_number_that_is_written_otherwise_is_no_changed_parameter(tmp_path):
     assert "weight_decay: 1.0e-05" in text
     put(root / "params.yaml", text.replace("weight_decay: 1.0e-05", "weight_decay: 1e-5"))
     assert "earlier:mean_iou" not in Page(page_of(root, params)).cells
+
+
+def test_a_run_ends_with_its_main_scores_and_their_change(tmp_path, monkeypatch, capsys):
+    def end(mean_iou, epochs, samples="a"):
+        values = scores(mean_iou) | {"scored_samples": {"valid_u": samples}}
+        params = make_root(root, {NAME: values}, train__epochs=epochs)
+        capsys.readouterr()
+        write_stage_page(params)
+        return capsys.readouterr().out.splitlines()[1:]
+
+    monkeypatch.chdir(root := repository(tmp_path))
+    assert end(0.4, 3) == [f"{NAME} valid_u: mean_iou 0.400"]
+    changed = f"{NAME} valid_u: mean_iou 0.500 (+0.100), against commit {commit(root, 'First')}"
+    assert end(0.5, 4) == [changed]
+    assert end(0.5, 4, "b") == [f"{changed}, but the scored samples differ"]

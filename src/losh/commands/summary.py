@@ -8,8 +8,18 @@ from tabulate import tabulate
 
 from losh.core.configuration import load_params
 from losh.core.params import Params
+from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.git import text_at
-from losh.evaluate.main_scores import BRIEF, GIVEN, SUBMISSION, main_keys, marks_of, parts_of
+from losh.core.runtime.timing import read_records
+from losh.evaluate.main_scores import (
+    BRIEF,
+    GIVEN,
+    SUBMISSION,
+    main_keys,
+    marks_of,
+    parts_of,
+    sole_split,
+)
 from losh.networks.losh.header import config_of
 from losh.report.control import EFFECTS, Control, recorded_control
 from losh.report.dataset import read_training
@@ -74,7 +84,7 @@ def print_summary(brief: bool = False) -> None:
             )
             continue
         print(
-            f"\n{dataset}: {scores['samples']} samples"
+            f"\n{f'{dataset} {sole_split(scores)}'.strip()}: {scores['samples']} samples"
             + (f", {scores['skipped']} skipped" if scores["skipped"] else "")
         )
         for mark in marks_of(scores):
@@ -112,6 +122,8 @@ def print_summary(brief: bool = False) -> None:
         print(f"\nThe training was {note}.")
     if not brief and (count := parameter_count(training)):
         print(f"\nThe model has {count}.")
+    if not brief:
+        _print_times()
     print("\nlook next:")
     if brief:
         print(f"  {'losh summary':33}all scores")
@@ -123,6 +135,21 @@ def print_summary(brief: bool = False) -> None:
     page = Path("metrics/report/index.html")
     if page.is_file():
         print(f"\nthe whole report, to open in a browser: {page}")
+
+
+def _print_times() -> None:
+    """Print the time and memory of the longer stages."""
+    order = {stage: place for place, stage in enumerate(STAGES)}
+    records = [(name, one) for name, one in read_records().items() if one.seconds >= 1]
+    if records:
+        print("\ntime and peak memory of each stage's last run")
+    for name, record in sorted(
+        records, key=lambda x: order.get(x[0].partition("@")[0], len(order))
+    ):
+        gpu = f", {record.gpu_memory_mb} MB of GPU memory" if record.gpu_memory_mb else ""
+        is_plain = record.processes == 1 and record.device.startswith("CPU")
+        where = "" if is_plain else f"   processes: {record.processes}, {record.device}{gpu}"
+        print(f"  {name:32}{record.seconds:>10.1f} s{record.memory_mb:>8} MB{where}")
 
 
 def _network_name(params: Params) -> str:

@@ -11,6 +11,8 @@ SUBSET, GIVEN, VARIANT, LOWERED = "subset", "given_masks", "scored_with", "out_o
 GAPS, ASSUMED, NO_OBJECT = "missing_masks", "assumes", "without_object"
 PUBLISHED, MODEL_LABELS, REFUSED = "beside_published", "model_labelled", "refused"
 SUBMISSION = "submission"
+SCORED = "scored_samples"
+"""Split -> the name of its scored samples, made by `losh.data.sample_digest`."""
 ABSENT_SAMPLES = "absent_samples"
 """How many annotated frames of a user's folder were scored against an empty truth."""
 ABSENT_FRAMES = "left_out_frames"
@@ -51,6 +53,11 @@ def parts_of(scores: dict[str, Any]) -> dict[str, dict[str, Any]]:
     return {"": scores} | parts | scores.get("sets", {})
 
 
+def sole_split(scores: dict[str, Any]) -> str:
+    """Return the split that the scores of all samples are of; "" if they are nested by split."""
+    return " and ".join(split for split in scores.get(SCORED, ()) if split not in scores)
+
+
 def main_scores(dataset: str, scores: dict[str, Any]) -> dict[str, Any]:
     """Return what metrics/main/<dataset>.json holds, of the scores of metrics/eval/<dataset>.json.
 
@@ -61,4 +68,5 @@ def main_scores(dataset: str, scores: dict[str, Any]) -> dict[str, Any]:
     keys = main_keys(parts.values())
     rows = {name: {key: row[key] for key in keys if key in row} for name, row in parts.items()}
     whole = rows.pop("") | {key: scores[key] for key in MARKS if key in scores}
+    whole |= {"split": split} if (split := sole_split(scores)) else {}
     return {"main": {dataset: whole | {name: row for name, row in rows.items() if row}}}

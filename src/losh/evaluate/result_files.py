@@ -22,6 +22,7 @@ from losh.evaluate.main_scores import (
     MODEL_LABELS,
     PUBLISHED,
     REFUSED,
+    SCORED,
     SUBMISSION,
     VARIANT,
     main_scores,
@@ -58,7 +59,7 @@ def write_result(setup: DatasetSetup, result: Result, metrics: Path) -> dict[str
     """Write the scores, tables, plots and pictures of a dataset; return the scores."""
     name, scores = setup.name, scores_of(setup, result)
     overlaps = [row.overlap for row in result.rows if row.overlap is not None]
-    scores["scored_samples"] = _name_scored(setup.store, result.rows)
+    scores[SCORED] = _name_scored(setup.store, result.rows)
     table = setup.out / "expressions.csv"
     write_rows(table, result.rows)
     found = score_intervals(read_table(table), pd.json_normalize(scores).columns)

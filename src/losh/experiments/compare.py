@@ -48,6 +48,8 @@ def compare(everything: bool = False) -> None:
     """
     experiments = _without_repeated_workspace(read_experiments(everything))
     print(_experiment_table(experiments, shutil.get_terminal_size((120, 24)).columns))
+    if parts := {name for one in experiments for name in _unnamed_splits(one)}:
+        print(f"scored on {'; '.join(sorted(parts))}")
     if differences := list(_differences(experiments)):
         head = ["experiment", "minus", "dataset", "difference", "paired 95 % interval"]
         print("\n" + tabulate(differences, head, disable_numparse=True))
@@ -58,6 +60,13 @@ def compare(everything: bool = False) -> None:
             print(f"\n{line}")
     if note := _baseline_note(experiments):
         print(f"\n{note}")
+
+
+def _unnamed_splits(entry: Experiment) -> Iterator[str]:
+    """Yield `DATASET SPLIT` for the rows that do not name their split, as there is only one."""
+    for part in entry.scores.keys() & entry.data.keys():
+        if splits := entry.data[part].scored:
+            yield f"{part} {' and '.join(splits)}"
 
 
 def _without_repeated_workspace(experiments: list[Experiment]) -> list[Experiment]:

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from losh.evaluate.main_scores import ABSENT_FRAMES, ABSENT_SAMPLES
+from losh.evaluate.main_scores import ABSENT_FRAMES, ABSENT_SAMPLES, SCORED
 
-SCORED, TRAINED = "scored_samples", "training_data"
-"""Sections of metrics/eval/D.json and of metrics/train.json, made by `losh.data.sample_digest`."""
+TRAINED = "training_data"
+"""A section of metrics/train.json, made by `losh.data.sample_digest`."""
 OTHER_SAMPLES, OTHER_TRAINING = "the scored samples differ", "the training data differ"
 
 

@@ -9,7 +9,6 @@ from markupsafe import Markup
 from losh.core.configuration import parse_yaml, without_trial
 from losh.core.params import Params
 from losh.core.params.risks import risk_notes
-from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.files import atomic_write, read_json
 from losh.core.runtime.git import text_at
 from losh.core.runtime.layout import DATA_METRICS
@@ -18,6 +17,7 @@ from losh.data.flow.quality import flow_warning
 from losh.errors import UserError
 from losh.evaluate.bootstrap import FEWEST_CLIPS
 from losh.report.charts import Points, line_chart
+from losh.report.closing import closing_lines
 from losh.report.control import EFFECTS, Control, recorded_control
 from losh.report.dataset import Case, DatasetSection, read_points, read_training
 from losh.report.earlier import ComparedRun
@@ -167,26 +167,18 @@ def _subject(params: Params) -> str:
 
 
 def write_stage_page(params: Params) -> None:
-    """Write the output of the stage `report`, and print time and memory of the longer stages.
+    """Write the output of the stage `report`, and print the main scores with their change.
 
-    They are not on the page, so that the same run gives the same bytes. After a trial, the time
-    of the whole run is printed instead.
+    After a trial, the time of the whole run is printed instead.
     """
     write_report(params, PAGE)
     if params.trial:
         print_estimate(without_trial(), read_records())
         return
-    records = [(name, one) for name, one in read_records().items() if one.seconds >= 1]
-    heading = ". Time and peak memory of each stage's last run:" if records else ""
-    print(f"report: wrote {PAGE}{heading}")
-    order = {stage: place for place, stage in enumerate(STAGES)}
-    for name, record in sorted(
-        records, key=lambda x: order.get(x[0].partition("@")[0], len(order))
-    ):
-        gpu = f", {record.gpu_memory_mb} MB of GPU memory" if record.gpu_memory_mb else ""
-        is_plain = record.processes == 1 and record.device.startswith("CPU")
-        where = "" if is_plain else f"   processes: {record.processes}, {record.device}{gpu}"
-        print(f"{name:32}{record.seconds:>10.1f} s{record.memory_mb:>8} MB{where}")
+    print(f"report: wrote {PAGE}")
+    for name in evaluated_datasets(params):
+        for line in closing_lines(name):
+            print(line)
 
 
 def evaluated_datasets(params: Params, root: Path = Path()) -> list[str]:

@@ -9,8 +9,8 @@ from typing import Any
 from losh import model_kinds
 from losh.core.configuration import add_defaults
 from losh.core.dotted import flat
-from losh.evaluate.main_scores import ABSENT_SAMPLES
-from losh.report.comparability import OTHER_SAMPLES, SCORED
+from losh.evaluate.main_scores import ABSENT_SAMPLES, SCORED
+from losh.report.comparability import OTHER_SAMPLES
 
 SCORES = {
     "mean_iou": "mean IoU",
