@@ -20,7 +20,9 @@ ENTRY = re.compile(
 
 def test_the_package_requires_the_python_that_make_takes():
     version = LOCK.with_name(".python-version").read_text().strip()
-    assert re.fullmatch(r"3\.\d+", version) and PROJECT["requires-python"] == f">={version}"
+    assert re.fullmatch(r"3\.\d+", version)
+    # Else a later Python gets an error about a library, which names no version to use.
+    assert PROJECT["requires-python"] == f">={version},<3.{int(version[2:]) + 1}"
 
 
 @pytest.mark.parametrize("lock", [LOCK, LOWEST])
