@@ -21,7 +21,7 @@ from losh.commands.app import app as workflow_commands
 from losh.core.runtime.plugin import has_tool, plugin
 from losh.core.runtime.stopping import exit_by_signal, handling
 from losh.core.stage.startup import tune_process
-from losh.errors import UserError, friendly, reason
+from losh.errors import UserError, file_failure, friendly
 
 app = typer.Typer(
     help="Referring video object segmentation; the workflow itself runs with `dvc repro`.",
@@ -67,8 +67,7 @@ def main(arguments: list[str] | None = None) -> None:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         raise SystemExit(SIGNALLED + signal.SIGPIPE) from None
     except OSError as error:  # a full disk, a folder where a file should be
-        name = error.filename2 or error.filename or "a file"
-        raise UserError(f"{name} cannot be read or written ({reason(error)})") from None
+        raise UserError(file_failure(error)) from None
     except UnicodeEncodeError as error:
         raise UserError(
             f"{error.object[:200]!a} cannot be written in {error.encoding}",

@@ -112,10 +112,18 @@ def memory_message(error: BaseException) -> str:
     return f"memory ran out ({first_line(error)[:200]}). {advice}; see docs/video_tool/limits.md"
 
 
+def file_failure(error: OSError) -> str:
+    """Describe in one line why the system refused a file."""
+    name = error.filename2 or error.filename or "a file"
+    return f"{name} cannot be read or written ({reason(error)})"
+
+
 def failure_line(error: BaseException) -> str | None:
     """Describe a user's mistake, a fault of the machine or a lost process; None for a bug."""
     if isinstance(error, UserError):
         return str(error)
+    if isinstance(error, PermissionError) and error.filename:
+        return file_failure(error)
     if _LOST_WORKER.match(str(error)):
         return f"a process that loads clips was lost ({first_line(error).strip()}). {AFTER_A_KILL}"
     if _TIMED_OUT.search(str(error)):

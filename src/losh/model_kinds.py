@@ -11,7 +11,7 @@ from typing import Literal, Protocol, cast, runtime_checkable
 
 from losh.core.params import Params
 from losh.core.params.zero_shot_models import MODELS
-from losh.core.runtime.files import read_json
+from losh.core.runtime.files import is_file, read_json
 from losh.core.runtime.plugin import TOOL_FOLDER, plugin
 from losh.errors import UserError
 from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, GIVEN_MASKS, config_of, zero_shot_name
@@ -98,7 +98,7 @@ def kind_of(model: Params | Path, options: _Masking | None = None) -> ModelKind:
 
 def _has_candidates(folder: Path) -> bool:
     index = folder / "index.json"
-    return bool(index.is_file() and read_json(index, "dvc repro")["model"])
+    return bool(is_file(index) and read_json(index, "dvc repro")["model"])
 
 
 def _of_params(params: Params) -> str:

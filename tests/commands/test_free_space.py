@@ -6,11 +6,12 @@ import os
 import shutil
 import subprocess
 import sys
-from contextlib import chdir, contextmanager, nullcontext
+from contextlib import ExitStack, chdir, contextmanager, nullcontext
 from pathlib import Path
 
 import pytest
 from fixtures.dataset_fixtures import one_line_error
+from fixtures.permissions import WAYS, closed
 
 from losh.commands.disk import show_disk
 from losh.core.reuse.cache_users import note_checkout, note_experiment
@@ -235,3 +236,27 @@ def test_a_queued_experiment_is_judged_by_its_own_index(monkeypatch):
         git("add", "held.py")
         with one_line_error("`git add lacking.py`"):
             require_tracked(["held.py", "lacking.py"])
+
+
+@pytest.mark.parametrize("way", WAYS[:2])
+@pytest.mark.parametrize("place", ["kept", "../second"])
+def test_nothing_is_removed_while_what_may_hold_it_is_closed(place, way):
+    files = removed_experiment(1)
+    if place == "kept":
+        Path(place).mkdir()
+        Path(place, "model").symlink_to(files[0].absolute())
+    else:
+        git("worktree", "add", "-q", "--detach", place)
+    with closed(place, way), pytest.raises(PermissionError, match=Path(place).name):
+        show_disk(free=True)
+    assert all(map(Path.exists, files))
+
+
+def test_closed_folders_that_are_not_the_projects_stop_nothing(capsys):
+    files = removed_experiment(1)
+    with ExitStack() as stack:
+        for folder in map(Path, ("lost+found", ".private", "scratch/lost+found", "../cache/losh")):
+            folder.mkdir(parents=True, exist_ok=True)
+            stack.enter_context(closed(folder))
+        show_disk(free=True)
+    assert not any(map(Path.exists, files)) and "Permission denied" in capsys.readouterr().out

@@ -13,7 +13,7 @@ from losh.core.params.flow import FLOW_CHECKPOINTS, is_checkpoint_name
 from losh.core.reuse.cache_key import StageCode
 from losh.core.reuse.code import TOOL
 from losh.core.reuse.dvc_files import STAGES
-from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.files import is_dir, resolve_in_repo
 from losh.core.runtime.hub import PREFIX
 from losh.errors import UserError
 from losh.model_kinds import kind_of
@@ -34,8 +34,10 @@ class NamedModel:
     @property
     def is_on_hub(self) -> bool:
         """Whether the name is neither a folder nor `embedded`."""
-        is_here = self.name == "embedded" or resolve_in_repo(Path(self.name)).is_dir()
-        return self.name.startswith(PREFIX) or not (is_here or is_path(self.name))
+        if self.name.startswith(PREFIX):
+            return True
+        is_here = self.name == "embedded" or is_path(self.name)
+        return not (is_here or is_dir(resolve_in_repo(Path(self.name))))
 
 
 @dataclass(frozen=True)

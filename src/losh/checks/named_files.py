@@ -8,7 +8,7 @@ from losh.checks.models import NamedFile, checks_of, is_path
 from losh.core.params import Params
 from losh.core.params.flow import is_checkpoint_name
 from losh.core.recipes import recipe_files
-from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.files import exists, is_dir, is_file, resolve_in_repo
 from losh.core.runtime.hashes import content_digest
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
@@ -95,14 +95,14 @@ def require_file(named: NamedFile, replaced: Path) -> None:
             f"params.yaml: {named.key} names {named.path}, which DVC deletes before it trains",
             "Copy it to another folder, such as checkpoints/",
         )
-    if named.is_masks and named.path.is_dir():
+    if named.is_masks and is_dir(named.path):
         return
     folder = named.is_model
-    if not (named.path.is_dir() if folder else named.path.is_file()):
+    if not (is_dir(named.path) if folder else is_file(named.path)):
         kind = "folder" if folder else "file"
         advice = way_to_restore(named.path) or named.advice
         raise UserError(f"params.yaml: {named.key}: there is no {kind} {named.path}", advice)
-    if folder and not (named.path / "config.json").is_file():
+    if folder and not is_file(named.path / "config.json"):
         raise UserError(f"params.yaml: {named.key}: {named.path} has no config.json", named.advice)
 
 
@@ -141,15 +141,15 @@ def import_released(params: Params) -> None:
         refresh_import,
     )
 
-    if out.exists() and params.model.has_own_base and not is_made_of(source, out):
+    if exists(out) and params.model.has_own_base and not is_made_of(source, out):
         what = f"train.start_from takes a model file, and {source} holds only weights"
         raise UserError(what, f"Name {out}, if you made it of them")
-    if out.exists() and not is_made_of(source, out):
+    if exists(out) and not is_made_of(source, out):
         raise UserError(
             f"{out} exists, but is not made of {source} as it is now",
             "Name it in train.start_from, or remove it",
         )
-    if not out.exists():
+    if not exists(out):
         print(f"{source}: {import_checkpoint(source, out)}")
         print(f"wrote {out}. Other sizes: `losh import-checkpoint`")
     elif refresh_import(source, out):

@@ -7,6 +7,7 @@ import filecmp
 import sys
 from pathlib import Path
 
+from losh.core.runtime.files import is_file
 from losh.core.runtime.layout import PACKAGE, ROOT, SHIPPED, SOURCE
 from losh.errors import UserError
 
@@ -22,7 +23,7 @@ def require_repository(command: str) -> None:
     Raises:
         UserError: names the command and what to do.
     """
-    if not is_repository(Path()):
+    if not (is_file(Path("dvc.yaml")) and is_file(Path("params.yaml"))):
         raise UserError(
             f"{Path().absolute()} is not a clone of the repository (no dvc.yaml and params.yaml)",
             f"cd into yours or into a project of `losh init FOLDER`, then `{command}`",

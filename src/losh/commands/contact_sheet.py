@@ -13,7 +13,7 @@ from PIL import Image, ImageDraw, ImageFont, ImageOps
 from losh.core.media.drawing import outline, overlay
 from losh.core.media.images import decode_image, open_image
 from losh.core.media.masks import area, decode
-from losh.core.runtime.files import atomic_write
+from losh.core.runtime.files import atomic_write, is_file
 from losh.data.datasets.folder import Reader
 from losh.data.datasets.reader import Expression, Video
 from losh.data.download.check_folder import Checked
@@ -49,7 +49,7 @@ def write_sheets(root: Path, checked: Checked, path: Path) -> list[Path]:
     count = -(-sum(map(len, texts.values())) // ROWS)
     pages = [path.with_stem(f"{path.stem}-{n + 1}") if n else path for n in range(count)]
     for page in pages:
-        if page.is_file() and not _is_sheet(page):
+        if is_file(page) and not _is_sheet(page):
             raise UserError(f"{page} exists, and is no sheet", "Name another picture, or remove it")
     for page in pages:
         some = list(islice(strips, ROWS))

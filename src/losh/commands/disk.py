@@ -3,20 +3,21 @@
 import os
 import sys
 from contextlib import suppress
+from itertools import filterfalse
 from pathlib import Path
 
 import typer
 from tabulate import tabulate
 
 from losh.checks.disk import as_size
-from losh.commands.unused_outputs import Unused, find_unused
+from losh.commands.unused_outputs import Unused, find_unused, in_copies
 from losh.core.reuse.added_files import INDEXED
-from losh.core.reuse.digests import COPIES
 from losh.core.reuse.dvc_files import cached_file, dvc_cache
 from losh.core.reuse.store import item_folders, release_items, remove_files, unheld_files
+from losh.core.runtime.files import HIDDEN, LOST, exists, is_dir, is_file, paths_below
 from losh.core.runtime.layout import SCRATCH, user_cache
 from losh.core.runtime.locks import keep_newest, locked
-from losh.errors import UserError
+from losh.errors import UserError, file_failure
 from losh.train.saved_runs import LAST
 
 
@@ -42,8 +43,11 @@ def show_disk(free: bool = False, own_cache: bool = False, yes: bool = False) ->
     rows = [(as_size(size), name) for name, size in sizes.items() if size >= 50_000]
     print(tabulate([*rows, (as_size(sum(sizes.values())), "in all")], tablefmt="plain"))
     print("\nA file that scratch/ shares with the cache counts for the cache.")
-    outside = as_size(_size_below(user_cache(), set()))
-    print(f"{user_cache()} has {outside} more, of all projects. Delete it whenever nothing runs.")
+    try:
+        more = as_size(_size_below(user_cache(), set()))
+        print(f"{user_cache()} has {more} more, of all projects. Delete it whenever nothing runs.")
+    except PermissionError as error:  # the project does not depend on it
+        print(f"{user_cache()} is not counted: {file_failure(error)}")
     if not free:
         print("To free an experiment's space: `dvc exp remove NAME && losh disk --free`")
 
@@ -51,9 +55,10 @@ def show_disk(free: bool = False, own_cache: bool = False, yes: bool = False) ->
 def _sizes() -> dict[str, int]:
     folders = {f"{os.path.relpath(dvc_cache())}: DVC's cache": dvc_cache()}
     for folder in sorted(SCRATCH.glob("train/[!.]*")):
-        state = "a finished" if (folder / LAST).exists() else "an unfinished"
+        state = "a finished" if exists(folder / LAST) else "an unfinished"
         folders[f"{folder}: {state} training"] = folder
-    folders |= {str(folder): folder for folder in sorted(SCRATCH.glob("[!.]*"))}
+    inner = sorted(SCRATCH.iterdir()) if is_dir(SCRATCH) else ()
+    folders |= {str(folder): folder for folder in inner if not folder.name.startswith(HIDDEN)}
     seen = set[tuple[int, int]]()
     return {name: _size_below(folder, seen) for name, folder in folders.items()}
 
@@ -61,7 +66,7 @@ def _sizes() -> dict[str, int]:
 def _size_below(folder: Path, seen: set[tuple[int, int]]) -> int:
     """Count the bytes of the files whose device and inode are not `seen` yet, and add those."""
     total = 0
-    for file in (Path(at, name) for at, _, names in os.walk(folder) for name in names):
+    for file in filterfalse(Path.is_dir, paths_below(folder, (LOST,))):
         with suppress(FileNotFoundError):
             status = file.lstat()
             if (identity := (status.st_dev, status.st_ino)) not in seen:
@@ -76,8 +81,8 @@ def _require_sole_use(own_cache: bool) -> None:
             f"DVC's cache is in {dvc_cache()}, where other projects may use it too",
             "If none does, add --own-cache. Otherwise use `dvc gc --projects`",
         )
-    for lock in [Path(".dvc/tmp/rwlock"), *Path(COPIES).glob("**/.dvc/tmp/rwlock")]:
-        if lock.is_file() and "pid" in lock.read_text(encoding="utf-8"):
+    for lock in [Path(".dvc/tmp/rwlock"), *in_copies(Path(), ".dvc/tmp/rwlock")]:
+        if is_file(lock) and "pid" in lock.read_text(encoding="utf-8"):
             raise UserError("DVC is running a stage", f"Wait for it, or after a kill delete {lock}")
 
 
@@ -116,8 +121,10 @@ def _free(own_cache: bool, ask: bool) -> None:
 
 def _output_files() -> set[tuple[int, int]]:
     """Return the device and inode of each file in the outputs that are made of items."""
-    files = (file for kind in INDEXED for file in Path("data", kind).glob("*/**/*"))
-    return {(status.st_dev, status.st_ino) for status in map(os.stat, filter(Path.is_file, files))}
+    kinds = filter(is_dir, (Path("data", kind) for kind in INDEXED))
+    outputs = (path for kind in kinds for path in kind.iterdir() if path.name != LOST)
+    files = (file for output in outputs for file in paths_below(output, ()))
+    return {(status.st_dev, status.st_ino) for status in map(os.stat, filter(is_file, files))}
 
 
 def _list(unused: Unused) -> None:

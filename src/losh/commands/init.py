@@ -14,7 +14,7 @@ from losh.commands.merging import merged
 from losh.commands.project import RECORD, digests, output_paths, project_files, read_record
 from losh.core.configuration import parse_yaml
 from losh.core.recipes import RECIPES, SHIPPED_RECIPE, use_recipe
-from losh.core.runtime.files import atomic_write, write_json
+from losh.core.runtime.files import atomic_write, exists, is_dir, write_json
 from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.layout import ROOT, SOURCE
 from losh.errors import UserError, some_of
@@ -32,7 +32,7 @@ def init_project(folder: Path, recipe: str | None = None) -> None:
     """
     if not shutil.which("git"):
         raise UserError("git is not installed, and DVC needs it", "Install git")
-    if (folder / RECORD).exists():
+    if exists(folder / RECORD):
         raise UserError(f"{folder} is a project already", "After an upgrade, add --update")
     files = project_files()
     record = digests(files)
@@ -94,14 +94,12 @@ def update_files(folder: Path) -> list[str]:
     before = read_record(folder)
     files = {_place_in(before, name): content for name, content in project_files().items()}
     now = digests(files)
-    changed = [
-        name for name in now if now[name] != before.get(name) or not (folder / name).exists()
-    ]
+    changed = [name for name in now if now[name] != before.get(name) or not exists(folder / name)]
     for name in changed:
         path, content, kept = folder / name, files[name], ""
-        if path.exists() and sha256_of(path) not in (before.get(name), now[name]):
+        if exists(path) and sha256_of(path) not in (before.get(name), now[name]):
             copies = (Path(f"{path}.previous{number or ''}") for number in count())
-            copy = shutil.copyfile(path, next(copy for copy in copies if not copy.exists()))
+            copy = shutil.copyfile(path, next(copy for copy in copies if not exists(copy)))
             kept = f" (carry your edits over from {copy})"
             if both := merged(name, path.read_bytes(), content):
                 content = both[0]
@@ -133,7 +131,7 @@ def _params_of(recipe: str) -> bytes:
 def _require_room(folder: Path, names: list[str]) -> None:
     """Refuse names that exist, and files where their folders should be."""
     paths = {folder / name for name in names}
-    paths |= {parent for path in paths for parent in path.parents if not parent.is_dir()}
+    paths |= {parent for path in paths for parent in path.parents if not is_dir(parent)}
     taken = sorted(str(path) for path in paths if os.path.lexists(path))
     if taken:
         raise UserError(
@@ -145,7 +143,7 @@ def _require_room(folder: Path, names: list[str]) -> None:
 def _first_missing(path: Path) -> Path | None:
     """Return the outermost file or folder that writing `path` would create."""
     path = path.resolve()
-    return next((part for part in (*reversed(path.parents), path) if not part.exists()), None)
+    return next((part for part in (*reversed(path.parents), path) if not exists(part)), None)
 
 
 def _write(path: Path, content: bytes) -> None:

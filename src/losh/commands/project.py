@@ -84,6 +84,8 @@ def read_record(folder: Path) -> dict[str, str]:
     """
     try:
         return dict(json.loads((folder / RECORD).read_bytes()))
+    except PermissionError:
+        raise
     except OSError, ValueError, TypeError:
         raise UserError(
             f"{folder / RECORD} is missing or damaged",

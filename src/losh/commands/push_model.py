@@ -10,6 +10,7 @@ from huggingface_hub.errors import HTTPError
 from losh.commands.shared_model import without_folders, write_shared
 from losh.commands.summary import recorded_scores
 from losh.core.dotted import flat
+from losh.core.runtime.files import exists
 from losh.core.runtime.hub import MODEL
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError, first_line
@@ -61,10 +62,10 @@ def push_model(
         raise UserError(f"{model} holds no weights, only the name of a model", "Push another")
     if not kind_of(model).runs_tool:
         load_model(model, tokenizer=False)  # nobody could use a file whose weights do not fit
-    if folder is not None and (folder / "README.md").exists():
+    if folder is not None and exists(folder / "README.md"):
         raise UserError(f"{folder} has a README.md", "Name a new folder for the model's card")
     # The card may lie beside the model itself, if that needs no change.
-    is_in_place = folder is not None and (folder / MODEL).exists()
+    is_in_place = folder is not None and exists(folder / MODEL)
     if folder and is_in_place and not (config == own and model.samefile(folder / MODEL)):
         raise UserError(f"{folder} has a {MODEL}", "Name a new folder for the shared copy")
     for key in own.get(FROZEN, {}):

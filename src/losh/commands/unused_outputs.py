@@ -9,6 +9,7 @@ out of each version of dvc.lock takes seconds.
 
 import os
 import re
+import stat
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,6 +18,7 @@ from losh.core.reuse.cache_users import Experiment, noted_checkouts, noted_exper
 from losh.core.reuse.digests import COPIES
 from losh.core.reuse.dvc_files import cached_file, dvc_cache, md5_of, quick_yaml, with_contents
 from losh.core.reuse.run_cache import Run, cached_runs, has_params
+from losh.core.runtime.files import HIDDEN, LOST, is_dir, is_file, paths_below
 from losh.core.runtime.git import git
 from losh.core.runtime.layout import PARAMS, SCRATCH
 from losh.errors import UserError
@@ -127,7 +129,12 @@ def _checkouts() -> set[Path]:
     listed = _ask(Path(), ["worktree", "list", "--porcelain"])
     below = project_prefix()
     trees = {Path(path, below) for path in re.findall("^worktree (.*)", listed, re.MULTILINE)}
-    return {one for one in {Path.cwd(), *trees, *noted_checkouts()} if (one / ".dvc").is_dir()}
+    return {one for one in {Path.cwd(), *trees, *noted_checkouts()} if is_dir(one / ".dvc")}
+
+
+def in_copies(checkout: Path, name: str) -> Iterator[Path]:
+    """Yield the files with this end of a path in the copies that DVC makes for experiments."""
+    return (path for path in paths_below(checkout / COPIES, (LOST,)) if path.match(name))
 
 
 def _held_by(checkout: Path) -> set[str]:
@@ -137,7 +144,7 @@ def _held_by(checkout: Path) -> set[str]:
     held |= _hashes_in_blobs(checkout, _ask(checkout, ["ls-files", "--stage", "--", *_RECORDS]))
     names = _ask(checkout, ["ls-files", "-z", "-co", "--exclude-standard", "--", *_RECORDS])
     files = [checkout / name for name in ("dvc.lock", *names.split("\0"))]
-    for file in filter(Path.is_file, [*files, *checkout.glob(f"{COPIES}**/dvc.lock")]):
+    for file in filter(is_file, [*files, *in_copies(checkout, "dvc.lock")]):
         held.update(_HASH.findall(file.read_text("latin-1")))
     if checkout != Path.cwd():  # only that checkout can tell which of them it has removed
         held.update(md5 for _, one in noted_experiments(checkout) for md5 in one.used)
@@ -147,10 +154,22 @@ def _held_by(checkout: Path) -> set[str]:
 def _linked_from(checkout: Path) -> Iterator[str]:
     """Yield the hashes, and the names of trainings, to which symbolic links in a checkout lead."""
     cache, trainings = dvc_cache().resolve(), (SCRATCH / "train").resolve()
-    for folder, below, files in os.walk(checkout):
+
+    def refuse(error: OSError) -> None:
+        """Stop at a closed folder, which may hold a link; but not at a hidden one."""
+        parts = Path(error.filename).relative_to(checkout).parts
+        if isinstance(error, PermissionError) and not any(x.startswith(HIDDEN) for x in parts):
+            raise error
+
+    for folder, below, files in checkout.walk(on_error=refuse):
         below[:] = [one for one in below if one not in (".git", ".dvc", ".venv")]
-        for link in filter(os.path.islink, (os.path.join(folder, one) for one in below + files)):
-            if (target := Path(os.path.realpath(link))).is_relative_to(cache):
+        for path in (folder / name for name in files):
+            try:
+                if not stat.S_ISLNK(path.lstat().st_mode):
+                    continue
+            except OSError as error:
+                refuse(error)
+            if (target := Path(os.path.realpath(path))).is_relative_to(cache):
                 yield target.parent.name + target.name
             elif target.is_relative_to(trainings):
                 yield from target.relative_to(trainings).parts[:1]

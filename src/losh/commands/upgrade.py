@@ -20,7 +20,7 @@ from losh.core.configuration import (
 )
 from losh.core.dotted import ABSENT, edits
 from losh.core.recipes import PARAMS, RECIPES, TEMPLATE, keep_copy
-from losh.core.runtime.files import atomic_write
+from losh.core.runtime.files import atomic_write, exists
 from losh.errors import UserError
 from losh.migrations.parameters import translate
 
@@ -31,7 +31,7 @@ def upgrade(path: Path = PARAMS) -> None:
     Raises:
         UserError: see `upgrade_params` and `update_files`.
     """
-    is_project = path.name == PARAMS.name and path.with_name(RECORD).exists()
+    is_project = path.name == PARAMS.name and exists(path.with_name(RECORD))
     if is_project and update_files(path.parent):
         print("Commit these files with git")
     upgrade_params(path)

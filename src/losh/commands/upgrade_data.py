@@ -2,13 +2,13 @@
 
 import json
 from collections.abc import Iterator
-from contextlib import chdir, contextmanager, suppress
+from contextlib import chdir, contextmanager
 from pathlib import Path
 
 from losh.core.configuration import load_params, read_text
 from losh.core.dataset_traits import traits_of
 from losh.core.params import Params
-from losh.core.runtime.files import read_json, write_json
+from losh.core.runtime.files import exists, is_dir, is_file, paths_below, read_json, write_json
 from losh.core.runtime.git import git
 from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.layout import DATA_METRICS, SCRATCH
@@ -24,14 +24,25 @@ from losh.short_text.quality import write_text_metrics
 def upgrade_data(path: Path) -> None:
     """Upgrade what is stored beside an upgraded params.yaml."""
     _commit_kept_trees(path.parent)
-    if not path.with_name("data").is_dir():
+    if not is_dir(path.with_name("data")):
         return
     _measure_stored_data(path)
     params = load_params(path)
     with chdir(path.parent), _same_training_data(params):  # sources are relative to it
         for name in params.datasets:
-            with suppress(UserError, OSError, KeyError):  # their stage makes such data again
+            with _if_stored():
                 _count_missing_videos(name, is_trained=params.train.epochs > 0)
+
+
+@contextmanager
+def _if_stored() -> Iterator[None]:
+    """Leave the block where data are missing or too old to read: their stage makes them again."""
+    try:
+        yield
+    except PermissionError:
+        raise
+    except UserError, OSError, KeyError:
+        pass
 
 
 def _commit_kept_trees(project: Path) -> None:
@@ -59,18 +70,23 @@ def _same_training_data(params: Params, data: Path = Path("data")) -> Iterator[N
     before: dict[str, tuple[str, str]] = {}
     for name in params.train.datasets:
         files = artefact_files(name, data) | {"features": data / "features" / name / "index.json"}
-        with suppress(UserError, OSError, KeyError):  # their stage makes such data again
-            whole = {part: sha256_of(file) for part, file in files.items() if file.is_file()}
+        with _if_stored():
+            whole = {part: sha256_of(file) for part, file in files.items() if is_file(file)}
             read = part_of(name).digests()
             before |= {one: (name, part) for part, one in (*whole.items(), *read.items())}
+    # A training that cannot be read stops us here, before the block makes its digests wrong.
+    trainings = filter(is_file, (path / "inputs.json" for path in paths_below(SCRATCH / "train")))
+    texts = {file: read_text(file) for file in trainings}
     yield
     parts = [part_of(name) for name in {name for name, _ in before.values()}]
-    now, records = {part.name: part.digests() for part in parts}, [data / "train_data.json"]
+    now = {part.name: part.digests() for part in parts}
     # Checkpoints up to 0.17.0 count their steps without such samples, and must not resume.
-    if params.pipeline.is_dense or not any(map(_has_absent_objects, parts)):
-        records += SCRATCH.glob("train/*/inputs.json")
-    for file in filter(Path.is_file, records):
-        text = stored = read_text(file)
+    if not params.pipeline.is_dense and any(map(_has_absent_objects, parts)):
+        texts = {}
+    if is_file(record := data / "train_data.json"):
+        texts[record] = read_text(record)
+    for file, stored in texts.items():
+        text = stored
         for digest, (name, part) in before.items():
             text = text.replace(digest, now[name][part])
         if text != stored:
@@ -108,10 +124,10 @@ def _count_missing_videos(name: str, is_trained: bool, data: Path = Path("data")
         return
     if not missing:
         return
-    if index.is_file():
+    if is_file(index):
         write_json(index, read_json(index, "dvc repro") | {MISSING: missing})
         train_data = data / "train_data.json"
-        if is_trained and train_data.is_file() and (data / "model/model.safetensors").is_file():
+        if is_trained and is_file(train_data) and is_file(data / "model/model.safetensors"):
             record_left_out(read_json(train_data, "dvc repro")["datasets"], data, data / "model")
     # Last, so that a stopped upgrade is done again.
     whole = {} if traits_of(dataset["kind"]).is_benchmark else {"complete": False}
@@ -123,10 +139,9 @@ def _measure_stored_data(path: Path) -> None:
     """Write the metrics that data of an earlier release lack: `dvc commit` needs all outputs."""
     params, data, out = load_params(path), path.with_name("data"), path.parent / DATA_METRICS
     for name in params.datasets:
-        # Data that are missing, or too old to read, are made again by their stage.
-        with suppress(UserError, OSError, KeyError):
-            if not (out / name / "short_text.json").exists():
+        with _if_stored():
+            if not exists(out / name / "short_text.json"):
                 write_text_metrics(name, params.short_text.mode, data, out)
-        with suppress(UserError, OSError, KeyError):
-            if not (out / name / "flow.json").exists():
+        with _if_stored():
+            if not exists(out / name / "flow.json"):
                 write_flow_metrics(name, data, out)

@@ -20,6 +20,7 @@ from losh.core.params.model import TransformerParams
 from losh.core.params.section import Section, refusal
 from losh.core.params.start import Start
 from losh.core.runtime import limits
+from losh.core.runtime.files import exists
 from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError, first_line, reason
 from losh.migrations.parameters import translate
@@ -197,7 +198,7 @@ def _validated[S: Section](schema: type[S], values: Any, where: str, section: st
 def _shortened(params: Params) -> Params:
     """Return a trial's parameters: one epoch of a few steps, without a start that is missing."""
     changes: dict[str, Any] = {"epochs": 1, "steps_per_epoch": params.trial}
-    if (start := params.train.start.source) and not start.exists():
+    if (start := params.train.start.source) and not exists(start):
         changes |= {"start_from": None, "start_without": []}
     return params.model_copy(update={"train": params.train.model_copy(update=changes)})
 

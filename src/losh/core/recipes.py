@@ -2,7 +2,6 @@
 
 import copy
 import difflib
-import os
 import re
 import shutil
 import sys
@@ -16,7 +15,7 @@ from typing import Any
 from losh import migrations
 from losh.core.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
 from losh.core.params.order import DIVIDER, sort_sections
-from losh.core.runtime.files import atomic_write
+from losh.core.runtime.files import atomic_write, exists, is_file
 from losh.core.runtime.layout import PARAMS
 from losh.core.runtime.limits import excerpt
 from losh.errors import UserError
@@ -59,15 +58,19 @@ def recipe_files(folder: Path = RECIPES) -> dict[str, Path]:
     """Return each recipe's file by its name: those to begin with, the user's, then by purpose."""
     paths: dict[str, Path] = {}
     for place in _places(folder):
-        for path in _files_in(place):
+        for path in filter(is_file, _files_in(place)):
             paths.setdefault(path.stem, path)
     return {name: paths[name] for name in FIRST if name in paths} | paths
 
 
 def _files_in(place: Path) -> list[Path]:
     """Return a folder's recipes; of two with one name, that with the ending .yaml is first."""
-    paths = place.glob("*") if os.path.isdir(place) else ()
-    files = (path for path in paths if path.suffix.lower() in _ENDINGS and path.is_file())
+    try:
+        files = [path for path in place.iterdir() if path.suffix.lower() in _ENDINGS]
+    except PermissionError:
+        raise
+    except OSError, ValueError:  # any text may be given as a name
+        return []
     return sorted(files, key=lambda path: (f"{path.stem}.yaml", path.suffix != ".yaml", path))
 
 
@@ -102,7 +105,7 @@ def use_recipe(name: str, folder: Path = RECIPES, params: Path = PARAMS) -> None
     text = as_dvc_writes(dumps_yaml(document))
     text = sort_sections(text, check_params(parse_yaml(text), f"recipe {name}"))
     saved = ""
-    if params.exists() and (not _is_a_recipe(params, folder) or _has_own_comments(params, folder)):
+    if exists(params) and _may_hold_work(params, folder):
         saved = f" (before: {keep_copy(params)})"
     with atomic_write(params) as part:
         part.write_text(text, encoding="utf-8")
@@ -121,7 +124,7 @@ def keep_copy(file: Path) -> Path:
     """Copy NAME.yaml to NAME.previous.yaml, with a number where that exists; return the copy."""
     previous = file.with_stem(f"{file.stem}.previous")
     numbered = (previous.with_stem(f"{previous.stem}.{n}") for n in count(2))
-    free = next(path for path in chain([previous], numbered) if not path.exists())
+    free = next(path for path in chain([previous], numbered) if not exists(path))
     return shutil.copyfile(file, free)
 
 
@@ -145,6 +148,12 @@ def with_defaults(recipe: dict[str, Any], name: str) -> tuple[dict[str, Any], li
 @cache
 def _frozen_defaults(version: str) -> dict[str, Any]:
     return read_yaml(FROZEN / f"defaults_{version}.yaml")
+
+
+def _may_hold_work(params: Path, folder: Path) -> bool:
+    with suppress(PermissionError):  # other recipes need not be readable
+        return not _is_a_recipe(params, folder) or _has_own_comments(params, folder)
+    return True
 
 
 def _is_a_recipe(params: Path, folder: Path) -> bool:
@@ -209,7 +218,7 @@ def _find(name: str, folder: Path) -> Path:
     named = folder / f"{name}.yaml"  # a name may be a path, such as ../../clone/recipes/NAME
     for place in (*_places(named.parent), (FROZEN / name).parent):
         for path in _files_in(place):
-            if path.stem == named.stem:
+            if path.stem == named.stem and is_file(path):
                 return path
     close = difflib.get_close_matches(name, recipe_files(folder), n=3, cutoff=0.4)
     meant = f"Did you mean {' or '.join(close)}? " if close else ""

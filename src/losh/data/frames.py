@@ -19,7 +19,7 @@ from losh.core.media.windows import window_around
 from losh.core.params import FramesParams
 from losh.core.reuse.store import prune_items, shared_items
 from losh.core.reuse.video_cache import VideoCache, gather_output, note_settings, settings_mark
-from losh.core.runtime.files import add_to_zip, atomic_write, quoted, read_json, write_json
+from losh.core.runtime.files import add_to_zip, atomic_write, is_file, quoted, read_json, write_json
 from losh.core.runtime.hashes import fingerprint, sha256_of
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.parallel import WorkerRequirements
@@ -119,7 +119,7 @@ def _extract(
     for table in ("objects", "scenes"):
         # Generated datasets have them: for the trivial predictors and for scores by kind.
         path = raw / "text_annotations" / f"{table}.json"
-        if path.is_file():
+        if is_file(path):
             index[table] = read_json(path, f"dvc repro download@{reader.name}")
     write_json(out / "index.json", index)
     gather_output(out, items)

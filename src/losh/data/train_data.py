@@ -11,7 +11,7 @@ from safetensors import SafetensorError, safe_open
 
 from losh.core.dataset_traits import traits_of
 from losh.core.reuse.added_files import INDEXED, added_digests
-from losh.core.runtime.files import read_json, write_json
+from losh.core.runtime.files import exists, read_json, write_json
 from losh.core.runtime.hashes import fingerprint, sha256_of
 from losh.data.clips.samples import fold_text, protocol_of, read_expressions
 from losh.data.validation import VALID
@@ -61,9 +61,9 @@ class TrainingPart:
         """Digest it by artefact. An index has the digests of the files that it names."""
         found = self.clip_digests()
         folders = {kind: self.root / kind / self.name for kind in INDEXED}
-        if (folders["features"] / "index.json").exists():
+        if exists(folders["features"] / "index.json"):
             found["features"] = fingerprint(self._features(folders["features"]))
-        if (untrained := folders["candidates"] / "untrained.json").exists():
+        if exists(untrained := folders["candidates"] / "untrained.json"):
             found["untrained"] = sha256_of(untrained)  # it has no score of a test video
         for kind, folder in folders.items():
             found |= {f"{kind}/{file}": digest for file, digest in added_digests(folder).items()}
@@ -72,14 +72,14 @@ class TrainingPart:
     def scored_scenes(self) -> set[str]:
         """Return the pictures that a chooser's training leaves out, of all its datasets."""
         path = self.root / "features" / self.name / "index.json"
-        return {*read_json(path, "dvc repro").get("scored_scenes", ())} if path.exists() else set()
+        return {*read_json(path, "dvc repro").get("scored_scenes", ())} if exists(path) else set()
 
     def clip_digests(self) -> dict[str, str]:
         """Return the `digests` of frames and texts, and that of the flow if it is there."""
         flow = self.root / "flow" / self.name / "index.json"  # it has only training videos
         return {
             "frames": fingerprint(self._frames()),
-            **({"flow": sha256_of(flow)} if flow.exists() else {}),
+            **({"flow": sha256_of(flow)} if exists(flow) else {}),
             "short_text": fingerprint([*self.rows.columns], self.rows.to_numpy().tolist()),
         }
 
@@ -131,7 +131,7 @@ def describe_train_data(
     """Write the digests of each dataset's `TrainingPart` to `out`, and return them."""
     for name in names:
         for path in artefact_files(name, root).values():
-            if not path.exists():
+            if not exists(path):
                 what = f"train.datasets names {name}, but {path} is missing"
                 raise UserError(what, "Run `dvc repro`")
     parts = [TrainingPart.of(name, root, validates) for name in names]

@@ -11,7 +11,7 @@ from losh.core.params import Params
 from losh.core.reuse.cache_key import CacheKey, cache_key, may_reuse, must_recompute, say_reused
 from losh.core.reuse.cache_users import note_experiment
 from losh.core.runtime.distributed import Processes, require_shared_folder
-from losh.core.runtime.files import link, read_json, resolve_in_repo
+from losh.core.runtime.files import exists, is_file, link, read_json, resolve_in_repo
 from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import keep_newest, locked, prune
@@ -148,9 +148,9 @@ def run_inputs(params: Params, root: Path, key: CacheKey) -> dict[str, Any]:
     named = (params.model.backbone.checkpoint, params.model.text_encoder)
     paths = [resolve_in_repo(Path(name)) for name in named if name is not None]
     paths += filter(None, [start_file(params)])
-    files = [content_digest(path) for path in paths if path.exists()]
+    files = [content_digest(path) for path in paths if exists(path)]
     inputs = root / "inputs" / "train.json"
-    checked = read_json(inputs, "dvc repro check") if inputs.is_file() else {}
+    checked = read_json(inputs, "dvc repro check") if is_file(inputs) else {}
     files += [digest for part in ("files", "models") for digest in checked.get(part, {}).values()]
     return {
         "parameters": key.params | ours,

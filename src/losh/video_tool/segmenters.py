@@ -6,6 +6,7 @@ from pathlib import Path
 import torch
 
 from losh.core.params.zero_shot_models import MODELS
+from losh.core.runtime.files import is_file
 from losh.errors import UserError
 from losh.inference.cached_features import open_features
 from losh.inference.factory import load_segmenter
@@ -44,7 +45,7 @@ def load_own_clips(path: Path, device: torch.device, options: Options) -> Segmen
 
     network = load_head(path, device, options)
     predictor, stored, features = network.predictor, options.stored, None
-    if stored and (stored / UNTRAINED).is_file():  # the stages have seen this dataset's videos
+    if stored and is_file(stored / UNTRAINED):  # the stages have seen this dataset's videos
         root, size = stored.parents[1], predictor.input_size
         features = open_features(predictor.model, size, root, [stored.name]).get(stored.name)
     tracker = TiledTracker(predictor, options.protocol, CHUNK, features, options.scale)

@@ -3,8 +3,11 @@
 from pathlib import Path
 
 import pytest
+from fixtures.permissions import closed, each_closing
 
 from losh.core.runtime.files import atomic_write, quoted, resolve_in_repo
+from losh.core.runtime.hashes import content_digest
+from losh.errors import one_line_errors
 
 
 def test_a_failed_write_leaves_the_file_as_it_was(tmp_path: Path):
@@ -45,3 +48,18 @@ def test_in_dvcs_copy_a_file_that_git_ignores_is_found_in_the_project(
     assert resolve_in_repo(Path("model.safetensors")) == Path("model.safetensors")
     monkeypatch.chdir(home)
     assert resolve_in_repo(Path("other")) == Path("other")
+
+
+def test_a_folder_has_no_digest_without_all_of_its_files(tmp_path, capsys):
+    (root := tmp_path / "encoder").joinpath("inner").mkdir(parents=True)
+    (root / "inner/weights").touch()
+    for path, way in each_closing(root):
+        with closed(path, way), pytest.raises(SystemExit, match="1"), one_line_errors():
+            content_digest(root)  # as a stage does
+        (line,) = capsys.readouterr().err.splitlines()
+        assert str(path) in line and "Permission denied" in line
+    whole = content_digest(root)
+    for name in (".cache", "lost+found"):
+        (root / name).mkdir()
+        with closed(root / name):
+            assert content_digest(root) == whole

@@ -1,18 +1,17 @@
 """Datasets as people have them, through the stages check and download."""
 
-import ctypes
 import errno
 import json
 import os
 import shutil
 import zipfile
-from contextlib import contextmanager
 from pathlib import Path
 
 import h5py
 import pytest
 from fixtures.dataset_fixtures import MAKERS, one_line_error, reader_of
 from fixtures.own_folder_fixture import make_own_folder
+from fixtures.permissions import closed, modes_apply
 from fixtures.tiny_training import shipped
 from PIL import Image
 from typer.testing import CliRunner
@@ -25,7 +24,7 @@ from losh.data.datasets import archives
 from losh.data.datasets.reader import Layout, reader_class
 from losh.data.datasets.sources import downloaded_videos, open_reader, video_versions
 from losh.data.download import assemble, download
-from losh.errors import UserError
+from losh.errors import UserError, one_line_errors
 
 KINDS = {kind: MAKERS[kind] for kind in MAKERS.keys() - {"refcocog"}} | {"folder": make_own_folder}
 SOURCE, UNPACKED = Path("data/sources/mine"), Path("data/sources-unpacked/mine")
@@ -479,30 +478,8 @@ def test_an_error_says_what_was_found(kind):
         run(kind)
 
 
-@contextmanager
-def modes_apply():
-    """Let the modes of files bind this thread, also if it is root's."""
-    if os.geteuid():
-        yield
-        return
-    libc, header, sets = (
-        ctypes.CDLL(None),
-        (ctypes.c_uint32 * 2)(0x20080522),
-        (ctypes.c_uint32 * 6)(),
-    )
-    libc.capget(header, sets)
-    effective = sets[0]
-    sets[0] &= ~0b110  # CAP_DAC_OVERRIDE and CAP_DAC_READ_SEARCH
-    assert libc.capset(header, sets) == 0
-    try:
-        yield
-    finally:
-        sets[0] = effective
-        libc.capset(header, sets)
-
-
 @pytest.mark.parametrize(
-    ("kind", "closed", "mode"),
+    ("kind", "name", "mode"),
     [
         (YOUTUBE, ".", 0),
         (YOUTUBE, "valid", 0),
@@ -513,14 +490,34 @@ def modes_apply():
         ("folder", "masks/walk/00001.png", 0),
     ],
 )
-def test_check_names_what_is_closed_to_us(kind, closed, mode, made):
+def test_check_names_what_is_closed_to_us(kind, name, mode, made):
     run(kind, made(kind, "lab"))
-    Path("lab", closed).chmod(mode)
-    if closed == ".":  # with outputs and no file at all, it is a note
+    Path("lab", name).chmod(mode)
+    if name == ".":  # with outputs and no file at all, it is a note
         shutil.rmtree(RAW)
-    with modes_apply(), one_line_error(str(Path("lab", closed)), "Permission denied"):
+    with modes_apply(), one_line_error(str(Path("lab", name)), "Permission denied"):
         check(kind, "lab")
-    Path("lab", closed).chmod(0o700)
+    Path("lab", name).chmod(0o700)
+
+
+@pytest.mark.parametrize(
+    ("kind", "linked"),
+    [(YOUTUBE, "train/JPEGImages/train000001"), ("folder", "expressions.csv")],
+)
+def test_download_names_a_link_into_a_closed_folder(kind, linked, made, capsys):
+    source = made(kind, "lab")
+    with closed(Path("lab", linked), "link"), pytest.raises(SystemExit), one_line_errors():
+        run(kind, source)
+    (line,) = (x for x in capsys.readouterr().err.splitlines() if x.startswith("error"))
+    assert linked in line and "Permission denied" in line
+
+
+def test_videos_may_lie_at_the_top_of_a_disk(made):
+    source = made("folder", "lab")
+    (lost := Path("lab/videos/lost+found")).mkdir()
+    with closed(lost):
+        run("folder", source)
+    assert (RAW / "record.json").is_file()
 
 
 def test_nothing_is_fetched_into_a_read_only_or_dead_link(made):

@@ -23,6 +23,7 @@ from PIL import Image
 
 from losh.core.media.containers import demux, is_merged, late_streams, open_media
 from losh.core.media.images import FETCH_AGAIN, VOID, open_image
+from losh.core.runtime.files import is_file
 from losh.core.runtime.limits import check_pixels
 from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError, reason
@@ -355,8 +356,11 @@ def decode_video(path: Path, as_shown: bool = False, square: bool = True) -> Ite
     They are as stored (published), unless `as_shown`: then upright and with `square` pixels, as in
     prediction. Frames that the decoder marked as corrupt, and a video that ends early, are errors.
     """
-    if not path.is_file():
-        raise UserError(f"{path} is missing", RESTORE)
+    try:
+        if not is_file(path):
+            raise UserError(f"{path} is missing", RESTORE)
+    except OSError as error:
+        raise UserError(f"{path} cannot be read ({error.strerror})") from None
     count = promised = 0
 
     def counted(packets: Iterator[av.Packet]) -> Iterator[av.Packet]:
@@ -450,6 +454,8 @@ def read_indices(path: Path) -> np.ndarray:
                     "(`losh import-masks` converts the masks of annotation tools)"
                 )
             return np.asarray(image.convert("L") if image.mode == "1" else image)
+    except PermissionError as error:
+        raise UserError(f"{path} cannot be read ({error.strerror})") from None
     except OSError, SyntaxError, ValueError:
         raise damaged(f"{path} is missing or does not decode as an image") from None
 

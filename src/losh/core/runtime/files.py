@@ -1,6 +1,7 @@
 """Write files whole or not at all, and find and open them in any process or experiment."""
 
 import csv
+import hashlib
 import json
 import os
 import shutil
@@ -16,13 +17,16 @@ from urllib.parse import quote
 
 from safetensors import SafetensorError
 
-from losh.core.runtime.hashes import text_digest
 from losh.errors import UserError, full_disk_error
 
 ZIP_EPOCH = (1980, 1, 1, 0, 0, 0)
 """The earliest date of a zip entry: bytes must not depend on the clock."""
 LITTER = ("Thumbs.db", "desktop.ini", "__MACOSX")
 """What Windows and macOS leave in a folder that was only looked at or packed."""
+LOST = "lost+found"
+"""Lies at the top of a disk, and is closed to all but root."""
+HIDDEN = (".", LOST)
+"""Beginnings of names that hold none of a user's data."""
 
 
 @contextmanager
@@ -115,7 +119,9 @@ def quoted(video: str) -> str:
     Of a long one the digest follows the beginning: a name has at most 255 bytes.
     """
     name = quote(video, safe="")
-    return name if len(name) <= 150 else f"{name[:120]}-{text_digest(video)}"
+    if len(name) <= 150:
+        return name
+    return f"{name[:120]}-{hashlib.sha256(video.encode()).hexdigest()[:16]}"
 
 
 def exists(path: Path) -> bool:
@@ -126,9 +132,39 @@ def exists(path: Path) -> bool:
     """
     try:
         path.stat()
-    except FileNotFoundError, NotADirectoryError:
+    except FileNotFoundError, NotADirectoryError, ValueError:  # no name has a zero byte
         return False
     return True
+
+
+def is_file(path: Path) -> bool:
+    """Return whether a path is a regular file; raise as `exists` does."""
+    return exists(path) and path.is_file()
+
+
+def is_dir(path: Path) -> bool:
+    """Return whether a path is a folder; raise as `exists` does."""
+    return exists(path) and path.is_dir()
+
+
+def paths_below(folder: Path, skipped: tuple[str, ...] = HIDDEN) -> Iterator[Path]:
+    """Yield the files, folders and links below a folder, if it exists. Links are not followed.
+
+    Args:
+        skipped: beginnings of the names that are neither yielded nor entered.
+
+    Raises:
+        OSError: a folder cannot be listed or entered; `rglob` and `walk` would pass over it.
+    """
+    try:
+        paths = [path for path in folder.iterdir() if not path.name.startswith(skipped)]
+    except FileNotFoundError, NotADirectoryError:
+        return
+    for path in paths:
+        is_entered = not path.is_symlink() and is_dir(path)
+        yield path
+        if is_entered:
+            yield from paths_below(path, skipped)
 
 
 def link(source: Path, target: Path) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from losh.core.runtime.files import HIDDEN, is_file, paths_below
 from losh.core.runtime.unrecorded import unrecorded
 
 
@@ -30,7 +31,7 @@ def content_digest(path: Path, ignored: Sequence[str] = ()) -> str:
 
     Hidden files, __pycache__ and files that match a pattern of `ignored` do not count.
     """
-    if path.is_file():
+    if is_file(path):
         return sha256_of(path)
     digest = hashlib.sha256()
     for name, file in folder_files(path):
@@ -41,7 +42,5 @@ def content_digest(path: Path, ignored: Sequence[str] = ()) -> str:
 
 def folder_files(folder: Path) -> Iterator[tuple[str, Path]]:
     """Yield the files below a folder in order, by name and path; no hidden ones or __pycache__."""
-    for file in sorted(folder.rglob("*")):
-        name = file.relative_to(folder)
-        if file.is_file() and not any(part.startswith((".", "__pycache__")) for part in name.parts):
-            yield name.as_posix(), file
+    for file in sorted(filter(is_file, paths_below(folder, (*HIDDEN, "__pycache__")))):
+        yield file.relative_to(folder).as_posix(), file

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from losh.core.runtime.files import LITTER, atomic_write
+from losh.core.runtime.files import LITTER, atomic_write, exists, is_dir, is_file, paths_below
 from losh.core.runtime.hashes import content_digest, sha256_of
 from losh.core.runtime.user_files import read_limited_json
 from losh.errors import UserError
@@ -43,7 +43,7 @@ def manifest_of(path: Path, entry: str = "") -> Path:
     """Return the manifest's file for an output, or for a video's entry in labels of several."""
     tail = entry and f".{entry}"
     if path.is_dir():
-        if entry or (path / "data.yaml").is_file():
+        if entry or is_file(path / "data.yaml"):
             return path / f"{INSIDE}{tail}"
         path = path.resolve()  # the folder is replaced, not a link to it
     return path.with_name(f".{path.name}{tail}.sha256")
@@ -64,9 +64,9 @@ def write_manifest(path: Path) -> None:
 
 def files_in(path: Path) -> list[Path]:
     """Return a file itself, or those below a folder in order, without LEFTOVERS and manifest."""
-    if not path.is_dir():
-        return [path] if path.exists() else []
-    files = (file for file in path.rglob("*") if not file.is_dir() and file != path / INSIDE)
+    if not is_dir(path):
+        return [path] if exists(path) else []
+    files = (file for file in paths_below(path, ()) if not is_dir(file) and file != path / INSIDE)
     return sorted(file for file in files if not any(map(file.match, LEFTOVERS)))
 
 
@@ -74,7 +74,7 @@ def digests_of(path: Path) -> dict[str, str]:
     """Return the SHA-256 of each of an output's files by its name there; a file's own is "."."""
     return {
         # Reading a pipe would wait for ever.
-        file.relative_to(path).as_posix(): sha256_of(file) if file.is_file() else "no file"
+        file.relative_to(path).as_posix(): sha256_of(file) if is_file(file) else "no file"
         for file in files_in(path)
     }
 
@@ -95,5 +95,5 @@ def why_kept(path: Path) -> str:
 
 def require_replaceable(path: Path) -> None:
     """Refuse, by a UserError, to replace a file that was edited or is not ours."""
-    if path.is_file() and (why := why_kept(path)):
+    if is_file(path) and (why := why_kept(path)):
         raise UserError(f"{path} exists, and {why}", OVERWRITE)

@@ -14,7 +14,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.files import exists, is_file, resolve_in_repo
 from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.hub import fetch
 from losh.errors import UserError, first_line, friendly
@@ -80,7 +80,7 @@ def fetch_tagger() -> Path:
 def tagger_digest() -> str:
     """Digest what decides the tags, wherever the model came from; see `fetch_tagger`."""
     files = (fetch_tagger() / name for name in ("tokenizer", "tok2vec/model", "tagger/model"))
-    return "-".join(sha256_of(file)[:16] for file in files if file.is_file())
+    return "-".join(sha256_of(file)[:16] for file in files if is_file(file))
 
 
 def find_tagger() -> Path | None:
@@ -90,8 +90,9 @@ def find_tagger() -> Path | None:
         UserError: LOSH_SPACY_MODEL names a folder without a model.
     """
     if named := os.environ.get(VARIABLE, "").strip():
-        if folder := _model_in(resolve_in_repo(Path(named).expanduser())):
+        if folder := _model_in(place := resolve_in_repo(Path(named).expanduser())):
             return folder
+        exists(place / "config.cfg")  # which raises if the folder is closed
         raise UserError(
             f"{VARIABLE} is {named!r}, which holds no spaCy model with a tagger",
             "Name the folder with config.cfg and tagger/",

@@ -9,13 +9,13 @@ from itertools import combinations
 from pathlib import Path
 
 from losh.core.reuse.digests import files_below
-from losh.core.runtime.files import LITTER
+from losh.core.runtime.files import HIDDEN, LITTER
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.user_files import read_limited
 from losh.data.datasets.archives import checksums, members
 from losh.errors import UserError
 
-IGNORED = (".", *LITTER, "@eaDir", "lost+found", "sources-unpacked")
+IGNORED = (*HIDDEN, *LITTER, "@eaDir", "sources-unpacked")
 """The beginnings of names that belong to no dataset."""
 
 

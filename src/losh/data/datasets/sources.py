@@ -14,7 +14,14 @@ from typing import Any
 
 from losh.core.configuration import read_yaml
 from losh.core.reuse.digests import remembered
-from losh.core.runtime.files import read_json, resolve_in_repo, write_json
+from losh.core.runtime.files import (
+    exists,
+    is_file,
+    paths_below,
+    read_json,
+    resolve_in_repo,
+    write_json,
+)
 from losh.core.runtime.layout import SCRATCH
 from losh.data.datasets.archives import ARCHIVES
 from losh.data.datasets.discovery import dead_link, discover, unreadable
@@ -112,7 +119,7 @@ def source_of(name: str, kind: str) -> Path:
 
 def is_assembled(unpacked: Path) -> bool:
     """Whether the download stage has put a dataset's layout together in its `unpacked_folder`."""
-    return any(unpacked.glob("[!.]*"))
+    return any(paths_below(unpacked))
 
 
 def configured_source(name: str) -> str | None:
@@ -145,7 +152,7 @@ def _open(raw: Path, stamp: int) -> DatasetReader:
     made_by = f"dvc repro download@{raw.name}"
     dataset = read_json(raw / "dataset.json", made_by)
     name, kind = dataset["name"], dataset["kind"]
-    record = read_json(raw / "record.json", made_by) if (raw / "record.json").exists() else None
+    record = read_json(raw / "record.json", made_by) if exists(raw / "record.json") else None
     root = raw if dataset["media"] == "embedded" else source_of(dataset.get("files_of", name), kind)
     return reader_class(kind)(name, kind, root, record)
 
@@ -160,13 +167,13 @@ def downloaded_videos(raw: Path) -> list[Video]:
     """
     reader = open_reader(raw)
     again = f"`dvc repro -f download@{reader.name}`"
-    if not (raw / "videos.csv").is_file():
+    if not is_file(raw / "videos.csv"):
         raise UserError(f"{raw} has an earlier format", f"Make it again with {again}")
     with (raw / "videos.csv").open(newline="", encoding="utf-8") as file:
         counts = {row["video"]: int(row.get("files", 0)) for row in csv.DictReader(file)}
     listed = {video.video: video for video in (reader.videos() if counts else ())}
     # Long, and so read only after a loss. Earlier releases did not write it.
-    had: Any = cache(lambda: read_json(raw / FILES, again) if (raw / FILES).is_file() else {})
+    had: Any = cache(lambda: read_json(raw / FILES, again) if is_file(raw / FILES) else {})
     videos = []
     for name, count in counts.items():
         if name not in listed:
@@ -204,4 +211,4 @@ def list_files(raw: Path, root: Path, videos: Iterable[Video]) -> None:
 def _gone(folders: dict[str, str], root: Path) -> list[str]:
     """Return those of a video's entry in FILES that no longer exist."""
     files = (f"{folder}/{name}" for folder, names in folders.items() for name in names.split("/"))
-    return [file for file in files if not (root / file).exists()]
+    return [file for file in files if not exists(root / file)]

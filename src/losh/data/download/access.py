@@ -4,6 +4,7 @@ import os
 from pathlib import Path
 from typing import NoReturn
 
+from losh.core.runtime.files import HIDDEN
 from losh.data.datasets.discovery import Discovery, dead_link, unreadable
 from losh.errors import UserError
 
@@ -35,7 +36,9 @@ def require_readable(found: Discovery, every_file: bool) -> None:
             os.walk(place, onerror=refuse, followlinks=True) if place.is_dir() else ()
         ):
             real = os.path.realpath(at)
-            folders[:] = [name for name in folders if name[0] != "." and real not in seen]
+            folders[:] = [
+                name for name in folders if not name.startswith(HIDDEN) and real not in seen
+            ]
             seen.add(real)
             if not os.access(at, os.X_OK, effective_ids=True):
                 try_file(os.path.join(at, "."))

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.reuse.digests import remembered
+from losh.core.runtime.files import is_file
 from losh.core.runtime.hashes import fingerprint
 from losh.data.datasets.discovery import MARKS, Archive, Discovery, base_of, discover
 from losh.data.download.fetch import unpacked_in
@@ -48,7 +49,7 @@ def _version(archive: Path, source: Path) -> str:
 
 
 def _holds(store: Path, version: str) -> bool:
-    return (store / _VERSION).is_file() and (store / _VERSION).read_text() == version
+    return is_file(store / _VERSION) and (store / _VERSION).read_text() == version
 
 
 def assemble(found: Discovery, folder: Path) -> tuple[Path, Discovery]:

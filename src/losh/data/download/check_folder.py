@@ -11,6 +11,7 @@ from typing import Any
 
 from losh.core.media.decoding import NOTHING
 from losh.core.media.images import VOID
+from losh.core.runtime.files import exists, is_dir, is_file
 from losh.core.runtime.limits import MAX_CHARACTERS, excerpt
 from losh.core.tables import Table, read_text, read_typed_table, tidy
 from losh.data.datasets.folder import ALL, CLASS, DENSE, MASKS, SPARSE, TABLE, VIDEOS, object_name
@@ -132,7 +133,7 @@ def check_folder(root: Path, kept: Path | None = None) -> Checked:
     Raises:
         UserError: `root` is not a folder. What is wrong within it is in the result's `faults`.
     """
-    if not root.is_dir():
+    if not is_dir(root):
         raise UserError(
             f"{root} is not a folder" if root.exists() else f"{root} does not exist",
             "Give the folder that holds expressions.csv, videos/ and masks/ "
@@ -142,10 +143,10 @@ def check_folder(root: Path, kept: Path | None = None) -> Checked:
     media: dict[str, list[str]] = {}
     """Video -> its paths in videos/. It has its folder's name, or its file's without the suffix."""
     for path in visible(root / VIDEOS):
-        media.setdefault(path.name if path.is_dir() else path.stem, []).append(path.name)
-    has_table = (root / TABLE).exists()
+        media.setdefault(path.name if is_dir(path) else path.stem, []).append(path.name)
+    has_table = exists(root / TABLE)
     rows = _read_rows(root, checked, _names_of(media)) if has_table else []
-    if (root / CLASS).is_file():
+    if is_file(root / CLASS):
         listed = {row.video for row in rows}
         rest = [name for name, files in media.items() if not listed & {*map(tidy, (name, *files))}]
         rows += _rows_of_class(root, rest, checked)
@@ -263,7 +264,7 @@ def _rows_of_class(root: Path, media: Collection[str], checked: Checked) -> list
     names = [
         name
         for name in media
-        if label_files(root, name) or any((root / MASKS / f"{name}{end}").exists() for end in _ENDS)
+        if label_files(root, name) or any(exists(root / MASKS / f"{name}{end}") for end in _ENDS)
     ]
     if not (names or faults or (root / TABLE).exists()):
         faults = [f"has no video in {VIDEOS}/ with masks of its name in {MASKS}/"]

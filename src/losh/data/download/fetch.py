@@ -13,7 +13,7 @@ from pathlib import Path, PurePosixPath
 
 from huggingface_hub import get_session, snapshot_download
 
-from losh.core.runtime.files import write_json
+from losh.core.runtime.files import exists, write_json
 from losh.core.runtime.hub import explained
 from losh.core.runtime.limits import MAX_ARCHIVE_FILES, MAX_UNPACKED_BYTES
 from losh.core.runtime.progress import Progress
@@ -36,7 +36,7 @@ def fetch(url: str, target: Path, md5: str = "") -> None:
         UserError: the server refuses, keeps failing, answers with a web page, or sends something
             with another MD5 digest than published.
     """
-    if target.exists():
+    if exists(target):
         return
     target.parent.mkdir(parents=True, exist_ok=True)
     part = target.with_name(target.name + ".part")
@@ -150,9 +150,9 @@ def _identity(archive: Path) -> dict[str, int]:
 
 def _is_current(target: Path, archive: Path, mark: Path) -> bool:
     """Whether a folder holds this version of an archive; one without a mark, if it is newer."""
-    if not target.exists():
+    if not exists(target):
         return False
-    if mark.exists():
+    if exists(mark):
         return json.loads(mark.read_text()) == _identity(archive)
     return target.stat().st_ctime_ns > archive.stat().st_mtime_ns
 

@@ -16,7 +16,7 @@ from losh.core.media.images import VOID, decode_image
 from losh.core.media.masks import area, checked_code
 from losh.core.media.pictures import frame_count, is_raw, read_labels
 from losh.core.media.tiffs import TIFFS
-from losh.core.runtime.files import LITTER
+from losh.core.runtime.files import HIDDEN, LITTER, is_dir, is_file
 from losh.core.runtime.limits import excerpt
 from losh.data.datasets.folder import (
     BINARY,
@@ -92,9 +92,11 @@ class Inspected:
 
 def visible(folder: Path) -> list[Path]:
     """Return what is in a folder in natural order, without hidden files; empty if it is missing."""
-    if not folder.is_dir():
+    if not is_dir(folder):
         return []
-    paths = (path for path in folder.iterdir() if not path.name.startswith((".", *LITTER)))
+    paths = [path for path in folder.iterdir() if not path.name.startswith((*HIDDEN, *LITTER))]
+    if paths:
+        paths[0].lstat()  # a folder can be listed without the right to enter it
     return sorted(paths, key=lambda path: natural(path.name))
 
 
@@ -122,7 +124,7 @@ def label_files(root: Path, name: str) -> list[Path]:
     """Return the files masks/NAME.png and .tif, which hold all of a video's label images."""
     ends = (case(end) for end in (".png", *TIFFS) for case in (str.lower, str.upper))
     paths = (root / MASKS / f"{name}{end}" for end in ends)
-    return [*{path.stat().st_ino: path for path in paths if path.is_file()}.values()]
+    return [*{path.stat().st_ino: path for path in paths if is_file(path)}.values()]
 
 
 def inspect(
@@ -153,7 +155,7 @@ def inspect(
 
 def _inspect_masks(root: Path, name: str, inspected: Inspected) -> list[Fault]:
     folder, runs = f"{MASKS}/{name}", f"{MASKS}/{name}.json"
-    has_runs = (root / runs).is_file()
+    has_runs = is_file(root / runs)
     files = [path.name for path in label_files(root, name)[:1]] + [f"{name}.json"] * has_runs
     if files and visible(root / folder):
         return [Fault(folder, 0, f"and {files[-1]} both exist; keep one")]

@@ -20,7 +20,15 @@ from losh.core.params import (
     PairsParams,
     PublishedParams,
 )
-from losh.core.runtime.files import atomic_write, read_json, resolve_in_repo, write_csv, write_json
+from losh.core.runtime.files import (
+    atomic_write,
+    exists,
+    is_file,
+    read_json,
+    resolve_in_repo,
+    write_csv,
+    write_json,
+)
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import locked
 from losh.core.runtime.progress import say_status
@@ -232,7 +240,7 @@ def _find(name: str, params: PublishedParams, scope: Scope) -> tuple[Path, Disco
     required = [file for file in wanted if not file.optional]
     # We write into our own folder only, start no long transfer while a file is still to be fetched
     # by hand, and do not fetch again what we have.
-    direct = required and all(file.url and not (ours / file.file).exists() for file in required)
+    direct = required and all(file.url and not exists(ours / file.file) for file in required)
     if source not in (None, ours) or not direct:
         raise UserError(manual)
     require_writable(ours, " and ".join(file.file for file in required))
@@ -372,7 +380,7 @@ def missing_videos(raw: Path) -> dict[str, dict[str, Any]]:
 
 def _without_footage(folder: Path, videos: int) -> dict[str, dict[str, int]]:
     """Count the masks that have no video, where no table says which videos there should be."""
-    if not (folder / CLASS).is_file():
+    if not is_file(folder / CLASS):
         return {}
     ends = (".png", ".json", *TIFFS)
     masks = [one for one in visible(folder / MASKS) if one.is_dir() or one.suffix.lower() in ends]

@@ -14,6 +14,7 @@ import numpy as np
 
 from losh.core.media.decoding import NOTHING, read_indices
 from losh.core.media.images import decode_image
+from losh.core.runtime.files import exists
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
 from losh.data.datasets.formats import names_in
@@ -117,7 +118,7 @@ def validate(reader: DatasetReader, verify: str, scored_only: bool = False) -> R
         for what in reader.counts:  # a count without a split's name includes train
             if (of := what.split()[0]) == "train" or ("train" in splits and of not in splits):
                 del expected[what]
-    videos = [video for video in listed if video.media.exists()]
+    videos = [video for video in listed if exists(video.media)]
     if not videos:
         what = f"{reader.root} has none of the {len(listed)} videos of {reader.kind}"
         if not listed:
@@ -230,6 +231,8 @@ def _check_files(reader: DatasetReader, video: Video, faults: dict[str, list[str
         try:
             if path.stat().st_size == 0:
                 faults["unreadable"].append(f"{name}: empty")
+        except PermissionError as error:
+            faults["unreadable"].append(f"{name}: {error.strerror}")
         except OSError:
             faults["lacking"].append(name)
 

@@ -13,7 +13,7 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import FlowParams
 from losh.core.params.flow import is_checkpoint_name
 from losh.core.reuse.video_cache import VideoCache, note_settings, settings_mark
-from losh.core.runtime.files import quoted, resolve_in_repo
+from losh.core.runtime.files import is_file, quoted, resolve_in_repo
 from losh.core.runtime.hashes import fingerprint, sha256_of
 
 Pair = tuple[int, int]
@@ -54,7 +54,7 @@ def _with_weights(recipe: dict[str, Any], params: FlowParams) -> dict[str, Any]:
     if not (recipe and params.has_weights):
         return recipe
     path = resolve_in_repo(Path(name := params.checkpoint))
-    if is_checkpoint_name(name) or not path.is_file():
+    if is_checkpoint_name(name) or not is_file(path):
         return recipe
     digest = sha256_of(path)
     return recipe if digest in recipe.values() else recipe | {"the file of weights": digest}

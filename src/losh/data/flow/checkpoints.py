@@ -11,7 +11,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from losh.core.params.flow import is_checkpoint_name
-from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.files import is_file, resolve_in_repo
 from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.state_dicts import CONVERSION, read_checkpoint, state_dict_in
 from losh.core.runtime.tensor_files import UNREADABLE, reason_of
@@ -122,7 +122,7 @@ def _local_path(checkpoint: str) -> Path | None:
     if is_checkpoint_name(checkpoint):
         return None
     path = resolve_in_repo(Path(checkpoint))
-    if not path.is_file():
+    if not is_file(path):
         raise UserError(
             f"flow.checkpoint: the file {checkpoint} does not exist",
             "Give embedded, a ptlflow checkpoint's name or a path",

@@ -10,6 +10,7 @@ from typing import Any
 from pydantic import ValidationError
 from torch import Tensor
 
+from losh.core.runtime.files import is_file
 from losh.errors import UserError, first_line
 from losh.networks.losh.files import FROZEN, read_stored, require_filled, sections_of, write_stored
 from losh.networks.losh.header import CHOOSES_FOR
@@ -33,7 +34,7 @@ def save_chooser(path: Path, model: ChooserNetwork, config: dict[str, Any]) -> N
 
 def read_chooser(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
     """As `read_stored`, but refuse, by a UserError, a file that holds no chooser."""
-    if not path.is_file():
+    if not is_file(path):
         raise UserError(f"the chooser {path} is missing", ADVICE)
     config, state = read_stored(path, weights)
     if CHOOSES_FOR not in config:

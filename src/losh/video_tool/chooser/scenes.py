@@ -91,6 +91,8 @@ class SceneStore:
         try:
             table = json.loads(gzip.decompress((folder / SCENES).read_bytes()))
             vectors = load_file(folder / VECTORS)
+        except PermissionError:
+            raise
         except OSError, EOFError, ValueError, SafetensorError:
             raise UserError(f"{folder} holds no readable scenes", f"Run `{again}`") from None
         self.regions = vectors["regions"]

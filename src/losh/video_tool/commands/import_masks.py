@@ -11,12 +11,12 @@ from losh.core.media.decoding import NOTHING
 from losh.core.media.masks import Rle
 from losh.core.media.pictures import read_image
 from losh.core.media.tiffs import TIFFS
-from losh.core.runtime.files import copy_file, write_json
+from losh.core.runtime.files import copy_file, exists, write_json
 from losh.core.runtime.spreadsheets import write_table
 from losh.data.datasets.folder import ALL, MASKS, VIDEOS
 from losh.data.download.check_folder import MADE_BY, TABLE, sentence_for
 from losh.data.download.folder_media import IMAGES
-from losh.errors import UserError, first_line, reason
+from losh.errors import UserError, file_failure, first_line, reason
 from losh.video_tool.exports.coco import read_coco
 from losh.video_tool.exports.cvat import Order, read_cvat
 from losh.video_tool.exports.export import MALFORMED, Export, is_background
@@ -68,9 +68,9 @@ def import_masks(
     Raises:
         UserError: `folder` exists or cannot be written, or `source` is not such an export.
     """
-    if folder.exists():
+    if exists(folder):
         raise UserError(f"{folder} exists", "Remove it, or name another folder")
-    if not source.exists():
+    if not exists(source):
         raise UserError(f"{source} does not exist", "Name the exported file, or its folder")
     if source.is_file() and source.suffix.lower() == ".zip":
         raise UserError(f"{source} is an archive", "Unpack it, and name the folder")
@@ -85,6 +85,8 @@ def import_masks(
             name: find_objects(export, name, video.frames, join_labels, video.is_still)
             for name, video in videos.items()
         }
+    except PermissionError as error:
+        raise UserError(file_failure(error)) from None
     except MALFORMED as error:
         why = f"it lacks {error}" if isinstance(error, KeyError) else first_line(error)
         raise UserError(
@@ -102,6 +104,8 @@ def import_masks(
             _write(Path(part, "folder"), videos, objects, export.is_of_classes)
             Path(part, "folder").rename(folder)
     except OSError as error:
+        if isinstance(error, PermissionError) and ".part-" not in str(error.filename):
+            raise UserError(file_failure(error)) from None  # such as a picture of the export
         raise UserError(f"{folder} cannot be written ({reason(error)})", "Name another") from None
     for name, video in videos.items():
         target = folder / VIDEOS / f"{name}{video.suffix}"

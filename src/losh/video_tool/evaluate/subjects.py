@@ -7,7 +7,7 @@ from statistics import fmean
 from typing import Any
 
 from losh.core.media.masks import decode
-from losh.core.runtime.files import write_json
+from losh.core.runtime.files import is_file, write_json
 from losh.evaluate.cases import write_comparison
 from losh.evaluate.evaluation import score_masks, score_untrained
 from losh.evaluate.request import Request, Scored
@@ -36,8 +36,8 @@ def score_with_fallback(data: DatasetSetup, request: Request) -> Scored:
         return setup, result
     model, table = segmenter.tracker, data.expressions()
     assert isinstance(model, HeadWithFallback) and model.stored
-    if (model.stored / UNTRAINED).is_file():  # train.fallback_clips
-        table = table[[answers_file(model.stored, video).is_file() for video in table["video"]]]
+    if is_file(model.stored / UNTRAINED):  # train.fallback_clips
+        table = table[[is_file(answers_file(model.stored, video)) for video in table["video"]]]
     alone = replace(request, model=Path(model.name), config={}, part=model.name)
     before = score_untrained(data, alone, Segmenter(model.untrained()), table)
     before.add_to(result)

@@ -16,6 +16,7 @@ from losh.core.media.images import open_image
 from losh.core.media.masks import Rle, encode_mask
 from losh.core.media.pictures import PICTURES
 from losh.core.media.videos import Size
+from losh.core.runtime.files import is_dir, is_file, paths_below
 from losh.core.runtime.limits import MAX_NESTING, MAX_TRACKED_FRAMES, too_deep
 from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError
@@ -181,8 +182,8 @@ def _stills(
 ) -> dict[int, Path]:
     """Return the images of a task by frame: "CVAT for video" has neither their names nor sizes."""
     places = folder / "images" / subset, folder / "images", folder
-    place = folder.resolve() / next(path for path in places if path.is_dir()).relative_to(folder)
-    files = sorted((p for p in place.rglob("[!.]*") if p.suffix.lower() in PICTURES), key=str)
+    place = folder.resolve() / next(path for path in places if is_dir(path)).relative_to(folder)
+    files = sorted((p for p in paths_below(place) if p.suffix.lower() in PICTURES), key=str)
     if not files or len(files) != len(task.frames):
         raise UserError(
             f"{export.source} has tracks on {len(task.frames)} images without their names and "
@@ -262,13 +263,15 @@ def _read_colours(export: Export, label_map: Path) -> None:
         for same in colours.values()
         if len(same) > 1
     ]
+    lists = root / "ImageSets/Segmentation"
     subsets = {
         name.strip(): file.stem
-        for file in sorted(root.glob("ImageSets/Segmentation/[!.]*.txt"))
+        for file in sorted(paths_below(lists))
+        if file.parent == lists and file.suffix == ".txt"
         for name in text_of(file).splitlines()
     }
-    folder = root / "SegmentationClass" if (root / "SegmentationClass").is_dir() else root
-    for path in sorted(folder.rglob("[!.]*.[pP][nN][gG]")):
+    folder = root / "SegmentationClass" if is_dir(root / "SegmentationClass") else root
+    for path in sorted(one for one in paths_below(folder) if one.suffix.lower() == ".png"):
         name = path.relative_to(folder)
         subset = f"{export.subset_of(label_map)}/{subsets.get(name.with_suffix('').as_posix(), '')}"
         frame = Frame(name.with_suffix(".jpg").as_posix(), subset=subset)
@@ -277,7 +280,7 @@ def _read_colours(export: Export, label_map: Path) -> None:
         classes, is_grey = _colours_of(export, path)
         frame.size = (classes.shape[0], classes.shape[1])
         beside = root / "SegmentationObject" / name
-        instances = _colours_of(export, beside)[0] if beside.is_file() else classes
+        instances = _colours_of(export, beside)[0] if is_file(beside) else classes
         for value in np.unique(classes).tolist():
             # A PNG of one channel may hold the labels' line numbers.
             found = colours.get(value) or (labels[value & 255 :] if is_grey else [])

@@ -13,6 +13,7 @@ import numpy as np
 
 from losh.core.media.masks import Rle, area, draw_polygons, size_fault
 from losh.core.media.videos import Size
+from losh.core.runtime.files import exists, paths_below
 from losh.core.runtime.limits import MAX_OUTLINE
 from losh.core.runtime.user_files import read_limited_json
 from losh.core.tables import read_text
@@ -126,6 +127,8 @@ class Export:
         """Count an entry that cannot be read, and go on with the next."""
         try:
             yield
+        except PermissionError:
+            raise
         except MALFORMED:
             self.left_out[f"damaged {kind}"] += 1
 
@@ -162,12 +165,11 @@ class Export:
         """Return the source if it is a file, else its visible files with such a suffix."""
         if not self.source.is_dir():
             return [self.source]
-        return sorted(
-            path
-            for path in self.source.resolve().rglob("*")
-            if path.suffix.lower() in (suffix, *others)
-            and not any(part.startswith(".") for part in path.relative_to(self.root).parts)
-        )
+        paths = sorted(paths_below(self.source.resolve()))
+        for path in paths:
+            if path.suffix.lower() in ("", suffix, *others):
+                exists(path)  # which raises at a link into a closed folder
+        return [path for path in paths if path.suffix.lower() in (suffix, *others)]
 
     def subset_of(self, file: Path) -> str:
         """Return what tells one of `files` from the others: its path without suffix."""
@@ -199,7 +201,7 @@ def text_of(file: Path) -> str:
         advice = (
             "Check that it is the right file" if "limit" in what else "Save it as text in UTF-8"
         )
-        raise UserError(f"{file} {what.partition(';')[0]}", advice)
+        raise UserError(f"{file} {what.partition(';')[0]}", advice * ("be read" not in what))
     return text
 
 

@@ -7,6 +7,7 @@ from functools import cached_property
 from pathlib import Path, PurePosixPath
 
 from losh.core.media.pictures import PICTURES
+from losh.core.runtime.files import HIDDEN, exists
 from losh.core.tables import tidy
 
 MOVIES = (".mp4", ".mov", ".avi", ".mkv", ".webm", ".m4v", ".mpg", ".mpeg", ".wmv", ".mts", ".ts")
@@ -40,12 +41,17 @@ class Files:
 
     def __init__(self, root: Path, excluded: set[Path]) -> None:
         self.root, self.excluded = root, excluded
+        self.closed: list[PermissionError] = []
+        """Of the folders that the search had to pass over. They may be unrelated to the export."""
 
     def find(self, wanted: PurePosixPath, subset: str, suffixes: tuple[str, ...]) -> Path | None:
         """Return the file that fits best; None if none does, or two fit equally.
 
         It may have another suffix, letter case or upload prefix, and more or fewer folders above
         it, but not other ones: `ride/1.jpg` is never taken for `walk/1.jpg`.
+
+        Raises:
+            PermissionError: a folder that the file or its subset names is closed.
         """
         direct = self.root / PurePosixPath(subset).parent / wanted
         if wanted.suffix.lower() in suffixes and os.path.isfile(direct):
@@ -53,6 +59,10 @@ class Files:
         folders = informative(wanted.parent.parts)
         hints = {*re.split(r"[/_.]", subset.lower()), *f"{subset}/{wanted}".lower().split("/")}
         by_folder = self._index.get(_key(wanted), {})
+        for error in self.closed:
+            above = Path(error.filename).relative_to(self.root).as_posix().lower().split("/")
+            if above[-1] in {*hints, stem_of(wanted).lower()} and not OF_MASKS & {*above}:
+                raise error
         ranked: dict[tuple[int, ...], list[Path]] = {}
         for last in (folders[-1], "") if folders else by_folder:
             for path in by_folder.get(last, ()):
@@ -78,9 +88,15 @@ class Files:
     def _index(self) -> dict[str, dict[str, list[Path]]]:
         """`_key` -> the last informative folder -> paths relative to the root."""
         index: dict[str, dict[str, list[Path]]] = {}
-        for place, folders, names in os.walk(self.root, followlinks=True):
+        for place, folders, names in os.walk(self.root, onerror=self._note, followlinks=True):
             folder = Path(place).relative_to(self.root)
-            folders[:] = [name for name in folders if name[0] != "." and len(folder.parts) < DEPTH]
+            is_deep = len(folder.parts) >= DEPTH
+            folders[:] = [name for name in folders if not (is_deep or name.startswith(HIDDEN))]
+            for name in (name for name in names if "." not in name):
+                try:
+                    exists(Path(place, name))  # a link into a closed folder is listed as a file
+                except OSError as error:
+                    self._note(error)
             last = ["", *informative(folder.parts)][-1]
             for path in (
                 folder / name for name in names if name.lower().endswith(PICTURES + MOVIES)
@@ -88,6 +104,10 @@ class Files:
                 if self.root / path not in self.excluded:
                     index.setdefault(_key(path), {}).setdefault(last, []).append(path)
         return index
+
+    def _note(self, error: OSError) -> None:
+        if isinstance(error, PermissionError):
+            self.closed.append(error)
 
 
 def _key(path: PurePosixPath | Path) -> str:

@@ -11,7 +11,7 @@ from losh.core.media.decoding import in_frame_order
 from losh.core.media.pictures import PICTURES
 from losh.core.tables import tidy
 from losh.data.download.check_folder import SPLIT_RULE, splits_of
-from losh.errors import UserError
+from losh.errors import UserError, reason
 from losh.video_tool.exports.export import Export, Frame, split_in
 from losh.video_tool.exports.files import MOVIES, NUMBERED, UPLOAD, Files, informative, stem_of
 
@@ -69,6 +69,11 @@ def sort_into_videos(
     files = Files(export.root, export.mask_files)
     for video in videos:
         _find_media(export, video, files)
+    if not all(video.file or len(video.stills) == len(video.frames) for video in videos):
+        for error in files.closed:
+            if not informative([Path(error.filename).name]):  # such as images/
+                raise error
+            export.notes.append(f"{error.filename} was not searched ({reason(error)})")
     _refuse_shared_files(export, videos)
     named = _named(videos)
     if stills is None:

@@ -11,6 +11,7 @@ from losh.core.media.masks import Rle
 from losh.core.media.patches import Patch
 from losh.core.media.pictures import PICTURES, frame_count, picture_size
 from losh.core.media.videos import Size
+from losh.core.runtime.files import is_file
 from losh.errors import UserError, first_line
 from losh.video_tool.exports.export import Export, Frame, Shape, text_of
 
@@ -33,7 +34,7 @@ def read_yolo(source: Path) -> Export:
         frame.made_by = made_by
         export.frames.append(frame)
         places = (_beside(export, picture, "labels"), picture.with_suffix(".txt"))
-        if file := next((place for place in places if place.is_file()), None):
+        if file := next((place for place in places if is_file(place)), None):
             unused.discard(file)
             _read_shapes(export, frame, file, names)
     export.left_out["labels without a picture"] += sum(
@@ -79,7 +80,7 @@ def _read_shapes(export: Export, frame: Frame, file: Path, names: dict[int, str]
     lines = [line.split() for line in text_of(file).splitlines() if line.strip()]
     frame.complete = not lines
     tracked = _beside(export, frame.image, "tracks")  # `losh predict` writes the ids there
-    ids = text_of(tracked).split()[5::6] if tracked != file and tracked.is_file() else []
+    ids = text_of(tracked).split()[5::6] if tracked != file and is_file(tracked) else []
     for words, track in zip(
         lines, ids if len(ids) == len(lines) else [""] * len(lines), strict=True
     ):

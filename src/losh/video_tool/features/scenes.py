@@ -17,7 +17,7 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import Params
 from losh.core.reuse.items import read_item
 from losh.core.reuse.store import note_output
-from losh.core.runtime.files import atomic_write, read_json
+from losh.core.runtime.files import atomic_write, is_file, read_json
 from losh.core.runtime.hashes import fingerprint, sha256_of
 from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
 from losh.core.runtime.progress import Progress
@@ -49,7 +49,7 @@ def compute_scenes(name: str, params: Params, root: Path, items: dict[str, Path]
         UserError: a training dataset has no true boxes, or weights or a picture cannot be read.
     """
     source, out = root / "raw" / name / "boxes.json", root / "features" / name
-    if not source.is_file():
+    if not is_file(source):
         if name in params.train.datasets and params.train.epochs > 0:
             raise UserError(
                 f"model.base objects trains on boxes and classes, and {name} has none",

@@ -9,10 +9,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from losh.core.media.pictures import frame_count, is_raw
+from losh.core.runtime.files import is_dir
 from losh.core.tables import read_typed_table, tidy
 from losh.data.download.check_folder import SPLIT_NAMES, SPLITS
 from losh.data.download.folder_media import visible
-from losh.errors import UserError
+from losh.errors import UserError, failure_line
 from losh.video_tool.exports.files import MOVIES
 from losh.video_tool.predict.clips import is_image
 from losh.video_tool.predict.dataset import name_of
@@ -49,7 +50,9 @@ def videos_in(folder: Path, stills: bool = False) -> list[Path]:
 
 
 def _is_folder_of_frames(path: Path) -> bool:
-    return any(is_image(file) and not is_marked(file) for file in visible(path))
+    with suppress(PermissionError):
+        return any(is_image(file) and not is_marked(file) for file in visible(path))
+    return True  # it fails as a video does, and the others are masked
 
 
 def _is_video(path: Path) -> bool:
@@ -124,7 +127,7 @@ def predict_folder(session: Session, request: Request, table: Path | None, still
         except (UserError, OSError) as error:
             session.check_wording(request.sentences)  # which would fail for every video
             failed.append(label)
-            print(f"error: {label}: {error}", file=sys.stderr)
+            print(f"error: {label}: {failure_line(error) or error}", file=sys.stderr)
         else:
             done.append(name)
             masked += 1
@@ -177,7 +180,7 @@ def for_video(files: OutputPaths, name: str) -> OutputPaths:
 
 def _requests_of(path: Path, request: Request) -> Iterator[tuple[str, Request | UserError]]:
     """Yield each video of a table with its request. A name is only looked up, never a path."""
-    if not request.path.is_dir():
+    if not is_dir(request.path):
         raise UserError(f"{request.path} is not a folder", "--table needs the folder of the videos")
     if request.sentences or request.shorts:
         raise UserError("there are both sentences and --table", "Give one of them")

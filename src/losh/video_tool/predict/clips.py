@@ -35,6 +35,7 @@ from losh.core.media.pictures import PICTURES, Pictures, frame_count, is_raw, pi
 from losh.core.media.resizing import resize_frame
 from losh.core.media.tiffs import is_tiff, open_tiff
 from losh.core.media.videos import read_ahead
+from losh.core.runtime.files import exists, is_file
 from losh.data.download.folder_media import visible
 from losh.errors import UserError, reason
 from losh.video_tool.predict.ranges import Bound, Range
@@ -297,7 +298,7 @@ class AnimatedWebP(Clip):
 
 def is_image(path: Path) -> bool:
     """Whether a path is a file with the ending of a picture."""
-    return path.suffix.lower() in PICTURES and path.is_file()
+    return path.suffix.lower() in PICTURES and is_file(path)
 
 
 def _is_animated_webp(path: Path) -> bool:
@@ -347,6 +348,8 @@ def _opened(file: Path) -> Iterator[Image.Image]:
     try:
         with open_image(file) as image:
             yield image
+    except PermissionError as error:
+        raise UserError(f"{file} cannot be read ({reason(error)})") from None
     except OSError, SyntaxError, ValueError:
         raise UserError(f"{file} does not open as an image", FIX) from None
 
@@ -508,7 +511,7 @@ def open_clip(
     part = Range.parse(start, end)
     if str(path).startswith(("http:", "https:")):
         raise UserError("the clip is a web address", "Download it, and name the file")
-    if not path.exists():
+    if not exists(path):
         raise UserError(f"{path} does not exist", "Give a video file, or a folder of images")
     if not (path.is_dir() or path.is_file()):
         raise UserError(

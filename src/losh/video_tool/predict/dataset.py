@@ -17,7 +17,7 @@ from losh.core.media.decoding import NOTHING, natural
 from losh.core.media.images import VOID
 from losh.core.media.masks import Rle, checked_code
 from losh.core.media.pictures import PICTURES
-from losh.core.runtime.files import atomic_write, copy_file
+from losh.core.runtime.files import atomic_write, copy_file, exists, is_file
 from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.manifests import Manifest, digests_of, manifest_of, read_manifest, why_kept
 from losh.core.runtime.spreadsheets import write_table
@@ -64,10 +64,10 @@ def check_entry(files: OutputPaths, video: Path, sentences: Sequence[str], clip:
     earlier = _rows_of(_read_table(folder), video)[1]
     masks = masks_of(folder, video)
     for drawn in (folder / MASKS / name, *label_files(folder, name)):
-        if drawn.is_file() or visible(drawn):
+        if is_file(drawn) or visible(drawn):
             raise UserError(f"{drawn} holds masks of this video", "Move them away")
     known, asked = _meant(earlier), {*map(tidy, sentences)}
-    if masks.exists() and (asked & known.keys() or not known):  # else the masks are only added to
+    if exists(masks) and (asked & known.keys() or not known):  # else the masks are only added to
         files.check_replaceable("--dataset", masks)
         if (edited := asked & _edited_rows(masks, earlier)) and not files.overwrite:
             raise UserError(f'the object of "{min(edited)}" in {folder / TABLE} was edited', FORCE)
@@ -84,7 +84,7 @@ def check_entry(files: OutputPaths, video: Path, sentences: Sequence[str], clip:
             f"{video} has frames that are neither JPEG nor PNG, nor all TIFF", "Convert them"
         )
     searched = {clip.frame_name(t) or str(t) for t in clip.numbers()}
-    is_kept = masks.exists() and (clip.is_part or known.keys() - asked)
+    is_kept = exists(masks) and (clip.is_part or known.keys() - asked)
     stored = _read_frames(masks, video).keys() if is_kept else set[str]()
     # A frame of the masks that lacks a sentence's object says that the object is not there.
     for texts, frames, advice in (
@@ -150,7 +150,7 @@ def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
     video, masks = Path(os.path.abspath(job.source)), masks_of(folder, job.source)
     with ExitStack() as stack:
         for place in (folder, folder / VIDEOS, folder / MASKS):
-            if not place.exists():
+            if not exists(place):
                 place.mkdir(parents=True)
                 stack.callback(_remove_if_empty, place)
         table, manifest, part = (
@@ -161,7 +161,7 @@ def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
         old = _read_table(folder)
         others, earlier = _rows_of(old, video)
         has_others = _meant(earlier).keys() - {*map(tidy, job.sentences)}
-        is_added = masks.exists() and (job.clip.is_part or has_others)
+        is_added = exists(masks) and (job.clip.is_part or has_others)
         rows = _add_part(part, masks, earlier, job) if is_added else _new_rows(part, earlier, job)
         # What a person changed in the other frames and sentences stays protected.
         has_edits = is_added and (why_kept(masks) or _edited_rows(masks, earlier))
@@ -182,7 +182,7 @@ def _remove_if_empty(folder: Path) -> None:
 
 def _read_table(folder: Path) -> Table:
     """Return a dataset's table; an empty one if it has none yet."""
-    if not (folder / TABLE).exists():
+    if not exists(folder / TABLE):
         return Table()
     table = read_typed_table(folder / TABLE, ("video", "expression"), (*REQUIRED, *OPTIONAL))
     if table.is_guessed:
@@ -309,7 +309,7 @@ def _continued(old: _Frames, objects: list[str], new: _Frames, tracks: list[str]
 
 def _copy(video: Path, target: Path) -> None:
     """Put a video file, or a folder of frames, into the dataset unless it is there."""
-    if target.exists():
+    if exists(target):
         return
     if video.is_file():
         copy_file(video, target)

@@ -20,7 +20,7 @@ from typing import Any
 
 from losh.core.configuration import read_yaml
 from losh.core.media.pictures import PICTURES
-from losh.core.runtime.files import atomic_write
+from losh.core.runtime.files import atomic_write, exists, paths_below
 from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.limits import MAX_TEXT_BYTES
 from losh.core.runtime.manifests import INSIDE, Manifest, manifest_of, read_manifest
@@ -73,7 +73,7 @@ class MergedLabels:
             return {}
         if not self.path.is_dir():
             return _digests_of_images(self.images[name])
-        is_described = (self.path / "data.yaml").exists()
+        is_described = exists(self.path / "data.yaml")
         return (
             _digests_of_files(self.path, self.entries[name], self.classes) if is_described else {}
         )
@@ -90,6 +90,8 @@ def read_merged(path: Path) -> MergedLabels:
     found = (path / VIDEO_LIST if path.is_dir() else path).stat()
     try:
         return _read(path.absolute(), found.st_ino, found.st_size, found.st_mtime_ns)
+    except PermissionError:
+        raise
     except MALFORMED as error:
         raise UserError(
             f"the labels in {path} are damaged ({first_line(error)})", "Name another place"
@@ -132,7 +134,7 @@ def check_merge(files: OutputPaths, source: Path, clip: Clip) -> None:
         written = read_manifest(path, name).digests or entry_digests(entry)
         if not (written and written.items() <= digests.items()):
             raise UserError(f"the labels of {name} in {where} were edited", FORCE)
-        if other.exists() and not other.samefile(source):
+        if exists(other) and not other.samefile(source):
             raise UserError(f"{where} holds another video called {name}", "Rename one of them")
         if clip.is_part and (first < clip.first or last >= clip.first + clip.count):
             raise UserError(
@@ -234,7 +236,7 @@ def _digests_of_images(images: list[Row]) -> dict[str, str]:
 
 def _digests_of_files(folder: Path, entry: Row, classes: list[str]) -> dict[str, str]:
     """Digest a video's labels, and its tracks and pictures, in a YOLO folder; {} without labels."""
-    files = {kind: [*filter(Path.exists, _yolo_files(folder, entry, kind))] for kind in YOLO_FILES}
+    files = {kind: [*filter(exists, _yolo_files(folder, entry, kind))] for kind in YOLO_FILES}
     labels, tracks = (
         [_renumbered(file, map(ascii, classes)) for file in files[kind]]
         for kind in ("labels", "tracks")
@@ -308,7 +310,7 @@ def _add_yolo(part: Path, folder: Path, job: Job) -> None:
     describe_yolo(part / "data.yaml", splits, classes, {"made_by": _models_of(entries)} | more)
     (part / VIDEO_LIST).write_text(json.dumps({"classes": classes, "videos": [*entries.values()]}))
     moves |= {part / name: folder / name for name in ("data.yaml", VIDEO_LIST, manifest.name)}
-    if not old.entries and (folder / INSIDE).exists():  # the labels of one clip
+    if not old.entries and exists(folder / INSIDE):  # the labels of one clip
         gone.add(folder / INSIDE)
         for kind in YOLO_FILES:
             shutil.rmtree(folder / kind, ignore_errors=True)
@@ -330,7 +332,8 @@ def _renumber_others(
     """
     if {*old.classes} <= {*used}:
         return _in_order(old.classes, used), {}
-    files = {file for kind in ("labels", "tracks") for file in old.path.glob(f"{kind}/**/*.txt")}
+    paths = (path for kind in ("labels", "tracks") for path in paths_below(old.path / kind))
+    files = {path for path in paths if path.suffix == ".txt"}
     numbers = {int(n) for file in files - gone for n in CLASS.findall(_text(file))}
     classes = _in_order(old.classes, used + [c for n, c in enumerate(old.classes) if n in numbers])
     new = [classes.index(name) if name in classes else None for name in old.classes]
@@ -357,8 +360,10 @@ def _text(file: Path) -> str:
 
 def _described(folder: Path) -> Row:
     """Return a YOLO folder's data.yaml; nothing if it has none, or one that is no mapping."""
+    if not exists(file := folder / "data.yaml"):
+        return {}
     try:
-        return dict(read_yaml(file)) if (file := folder / "data.yaml").exists() else {}
+        return dict(read_yaml(file))
     except MALFORMED:
         return {}
 

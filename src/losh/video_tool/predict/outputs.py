@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from losh.core.media.images import open_image
-from losh.core.runtime.files import exists
+from losh.core.runtime.files import exists, is_file
 from losh.core.runtime.manifests import INSIDE, files_in, manifest_of, why_kept
 from losh.errors import UserError, reason
 from losh.video_tool.predict.marks import MARK, is_marked, marked_png
@@ -133,6 +133,8 @@ class OutputPaths:
             try:
                 self._check_output(option, path, clip)
             except OSError as error:
+                if error.filename and Path(error.filename) == clip:
+                    raise UserError(f"{clip} cannot be read ({reason(error)})") from None
                 raise UserError(f"{path} cannot be written ({reason(error)})", ELSEWHERE) from None
 
     def check_names(self) -> None:
@@ -177,7 +179,7 @@ class OutputPaths:
             kind = "directory" if path.is_dir() else "file"
             raise UserError(f"{option} {path} is a {kind}", ELSEWHERE)
         target = path.resolve()
-        is_free = is_folder and not any((path / name).exists() for name in YOLO_NAMES)
+        is_free = is_folder and not any(exists(path / name) for name in YOLO_NAMES)
         is_added = option in self.shared and (is_free or is_merged(path))
         if option != "--dataset" and not is_added:  # what is added to may hold the clip
             for file in (clip, *(clip.iterdir() if clip.is_dir() else ())):
@@ -200,8 +202,8 @@ class OutputPaths:
 
 def is_merged(path: Path) -> bool:
     """Return whether a COCO file or a YOLO folder is one to which videos are added."""
-    if not os.path.isfile(path):
-        return os.path.isfile(path / VIDEO_LIST)
+    if not os.path.isfile(path):  # `OutputPaths.check` names a path that is out of reach
+        return os.path.isdir(path) and is_file(path / VIDEO_LIST)
     with path.open("rb") as file:
         head = re.sub(rb"\s*([{:])\s*", rb"\1", file.read(200))
     return head.startswith(f'{{"info":{{"description":"{MERGED}"'.encode())

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple, get_args
 
 from losh.core.params.short_text_modes import Mode
 from losh.core.params.zero_shot_models import MODELS
+from losh.core.runtime.files import is_file
 from losh.core.runtime.hub import PREFIX
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.limits import check_length
@@ -111,7 +112,8 @@ class Settings:
 
         section = None
         # Another tool's params.yaml need not even parse. UTF-16 has a zero beside each letter.
-        if PARAMS.is_file() and b"zero_shot" in read_limited(PARAMS).replace(b"\0", b""):
+        is_there = os.path.lexists(PARAMS) and is_file(PARAMS)  # the working folder may be closed
+        if is_there and b"zero_shot" in read_limited(PARAMS).replace(b"\0", b""):
             values = read_yaml(PARAMS)
             section = values.get("zero_shot") if isinstance(values, dict) else None
         saved = _check_zero_shot({} if section is None else section, str(PARAMS))
@@ -145,11 +147,12 @@ def find_model(model: str | Path | None) -> Path:
         UserError: there is no such model; says how to get one.
     """
     if model is None:
-        return DEFAULT_MODEL if DEFAULT_MODEL.is_file() else READY_MODEL
+        has_data = os.path.lexists(DEFAULT_MODEL.parts[0])  # the working folder may be closed
+        return DEFAULT_MODEL if has_data and is_file(DEFAULT_MODEL) else READY_MODEL
     path = Path(model)
     from losh.experiments.model_file import experiment_model, note_hidden_experiment
 
-    if str(path) in MODELS or str(path).startswith(PREFIX) or path.is_file():
+    if str(path) in MODELS or str(path).startswith(PREFIX) or is_file(path):
         note_hidden_experiment(str(path))
         return path
     if file := experiment_model(str(path)):

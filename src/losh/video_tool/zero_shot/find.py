@@ -16,7 +16,7 @@ from losh.core.reuse.cache_key import cache_key, must_recompute
 from losh.core.reuse.items import read_item, write_item
 from losh.core.reuse.store import prune_items, shared_items
 from losh.core.reuse.video_cache import VideoCache, gather_output
-from losh.core.runtime.files import quoted, read_json, resolve_in_repo, write_json
+from losh.core.runtime.files import is_file, quoted, read_json, resolve_in_repo, write_json
 from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import pick_device
@@ -191,7 +191,7 @@ def stored_candidates(folder: Path, rule: ChoiceRule) -> CandidateTracker | None
     None if no zero-shot model was run.
     """
     path = folder / "index.json"
-    index: Any = read_json(path, "dvc repro") if path.is_file() else {"model": None}
+    index: Any = read_json(path, "dvc repro") if is_file(path) else {"model": None}
     if index["model"] is None:
         return None
 

@@ -23,7 +23,7 @@ from losh.core.media.decoding import (
     video_size,
 )
 from losh.core.media.pictures import read_image
-from losh.core.runtime.files import exists
+from losh.core.runtime.files import exists, is_dir, is_file
 from losh.core.runtime.user_files import parse_json
 from losh.data.clips.pairing import source_of
 from losh.data.datasets.formats import complete_names, names_in, read_csv, read_text
@@ -232,7 +232,7 @@ class Reader(DatasetReader):
         folder = self.folders.get(video, video)
         media = self.parts["frames"] / folder
         avi = self.parts["frames"] / f"{folder}.avi"
-        is_avi = avi.is_file() and not media.is_dir()
+        is_avi = is_file(avi) and not is_dir(media)
         mask = self.parts["masks"] / folder / "puppet_mask.mat"
         stems = (name.removesuffix(".png") for name in names_in(media) if name.endswith(".png"))
         return Video(

@@ -10,7 +10,7 @@ from typing import Any, ClassVar
 import numpy as np
 
 from losh.core.media.decoding import image_size, read_indices
-from losh.core.runtime.files import exists
+from losh.core.runtime.files import exists, is_dir
 from losh.data.datasets.formats import names_in, read_videos
 from losh.data.datasets.reader import Layout, MetaExpressionsReader, PublishedFile, Video
 
@@ -79,6 +79,6 @@ class Reader(MetaExpressionsReader):
             annotated=tuple(range(len(frame_names))),
             mask_files=(masks / video,),
             masks_in_one_file=True,
-            lacking=next((f"{path} is missing" for path in folders if not path.is_dir()), ""),
+            lacking=next((f"{path} is missing" for path in folders if not is_dir(path)), ""),
             partial=next((f"{path}: no masks" for path in folders if not names_in(path)), ""),
         )

@@ -20,6 +20,7 @@ import numpy as np
 from losh.core.media.decoding import damaged, read_indices, split_objects
 from losh.core.media.images import VOID
 from losh.core.media.masks import Rle, encode_mask
+from losh.core.runtime.files import is_dir
 from losh.data.datasets.formats import complete_names, names_in, read_text
 from losh.data.datasets.reader import DatasetReader, Expression, Layout, PublishedFile, Video
 from losh.errors import UserError
@@ -174,7 +175,7 @@ class Reader(DatasetReader):
         names = complete_names(stems, first=0)
         files = tuple(masks / f"{name}.png" for name in names)
         found = Video(video, split, media, names, tuple(range(len(names))), ".jpg", files)
-        if "objects" in self.parts and (folder := self.parts["objects"] / video).is_dir():
+        if "objects" in self.parts and is_dir(folder := self.parts["objects"] / video):
             of_2017 = tuple(folder / file.name for file in files)
             return replace(found, mask_files=of_2017, other_files=files)
         return found
