@@ -3,7 +3,8 @@
 from pathlib import Path
 
 import pytest
-from fixtures.permissions import closed, each_closing
+from fixtures.permissions import closed, each_closing, umask
+from safetensors.numpy import save_file
 
 from losh.core.runtime.files import atomic_write, quoted, resolve_in_repo
 from losh.core.runtime.hashes import content_digest
@@ -48,6 +49,13 @@ def test_in_dvcs_copy_a_file_that_git_ignores_is_found_in_the_project(
     assert resolve_in_repo(Path("model.safetensors")) == Path("model.safetensors")
     monkeypatch.chdir(home)
     assert resolve_in_repo(Path("other")) == Path("other")
+
+
+@pytest.mark.parametrize("mask", [0o077, 0o002], ids=oct)
+def test_weights_obey_the_umask(mask, tmp_path):
+    with umask(mask), atomic_write(out := tmp_path / "a.safetensors") as part:
+        save_file({}, part)
+    assert out.stat().st_mode & 0o777 == 0o666 & ~mask
 
 
 def test_a_folder_has_no_digest_without_all_of_its_files(tmp_path, capsys):

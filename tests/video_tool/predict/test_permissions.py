@@ -4,7 +4,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from fixtures.permissions import WAYS, closed, each_closing
+from fixtures.permissions import WAYS, closed, each_closing, umask
 from PIL import Image
 from video_tool.predict.made_clips import picture, write_clip
 
@@ -80,3 +80,12 @@ def test_a_closed_model_is_not_replaced_by_the_pretrained_one(command):
     DEFAULT_MODEL.touch()
     with closed(DEFAULT_MODEL.parent):
         assert_named(DEFAULT_MODEL, command("clips/ride 'the ring' --masks one", 1))
+
+
+@pytest.mark.parametrize("mask", [0o077, 0o002], ids=oct)
+def test_outputs_obey_the_umask(mask, command):
+    with umask(mask):
+        outputs = "-o out/a.mp4 --masks out/m --yolo out/y --dataset out/d --tracks out/t.csv"
+        command(f"clips/ride {ASK} {outputs}")
+    modes = {(path.is_dir(), path.stat().st_mode & 0o777) for path in Path("out").rglob("*")}
+    assert modes == {(True, 0o777 & ~mask), (False, 0o666 & ~mask)}

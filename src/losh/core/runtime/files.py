@@ -4,9 +4,9 @@ import csv
 import hashlib
 import json
 import os
+import secrets
 import shutil
 import sys
-import tempfile
 import zipfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -40,12 +40,13 @@ def atomic_write(path: Path) -> Iterator[Path]:
     # Some writers (np.savez, ffmpeg) choose the format by the suffix, and torch.save refuses a
     # hidden name without one.
     suffix = path.suffix or ".part"
-    handle, name = tempfile.mkstemp(dir=path.parent, prefix=".part-", suffix=suffix)
-    os.close(handle)
-    temporary = Path(name)
+    temporary = path.absolute().with_name(f".part-{secrets.token_hex(6)}{suffix}")
+    temporary.touch(exist_ok=False)
     try:
+        mode = temporary.stat().st_mode  # by the umask, or by the folder's default ACL
         yield temporary
-        os.chmod(temporary, 0o644)
+        if temporary.stat().st_mode != mode:  # safetensors puts a private file in its place
+            temporary.chmod(mode)
         os.replace(temporary, path)
     except OSError as error:
         if error.filename is None and full_disk_error(error) is error:

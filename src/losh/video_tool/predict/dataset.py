@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import tempfile
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -17,7 +16,7 @@ from losh.core.media.decoding import NOTHING, natural
 from losh.core.media.images import VOID
 from losh.core.media.masks import Rle, checked_code
 from losh.core.media.pictures import PICTURES
-from losh.core.runtime.files import atomic_write, copy_file, exists, is_file
+from losh.core.runtime.files import atomic_write, copy_file, exists, is_file, paths_below
 from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.manifests import Manifest, digests_of, manifest_of, read_manifest, why_kept
 from losh.core.runtime.spreadsheets import write_table
@@ -316,5 +315,6 @@ def _copy(video: Path, target: Path) -> None:
         return
     with tempfile.TemporaryDirectory(dir=target.parent, prefix=".part-") as part:
         copy = Path(part, "frames")
-        shutil.copytree(video, copy, copy_function=shutil.copyfile)
+        for file in filter(is_file, paths_below(video)):  # copytree would copy folders' modes
+            copy_file(file, copy / file.relative_to(video))
         copy.rename(target)

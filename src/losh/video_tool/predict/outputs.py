@@ -265,12 +265,12 @@ def mask_folder(path: Path, option: str) -> Iterator[Path]:
     path = path.resolve()  # replace the directory, not a link to it
     path.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=path.parent, prefix=".part-") as part:
-        yield Path(part)
-        os.chmod(part, 0o755)
+        (folder := Path(part, "folder")).mkdir()  # `part` is private, whatever the umask
+        yield folder
         if path.exists():
             _refuse_other_files(path, option)
             shutil.rmtree(path)
-        os.rename(part, path)
+        folder.rename(path)
 
 
 def write_masks(folder: Path, name: str, masks: np.ndarray) -> None:
