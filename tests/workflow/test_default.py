@@ -25,7 +25,7 @@ def test_every_stage_runs_and_the_start_is_named(tmp_path, monkeypatch):
         assert f"\n{stage}: " in said, "each stage says what it did"
     loss = json.loads((root / "metrics/train.json").read_text())["loss"]
     assert loss["intersection"] > 0 and loss["consistency"] > 0
-    assert loss["encoder_reference"] == 0, "off, but programs of earlier releases read the key"
+    assert "encoder_reference" not in loss, "a loss that is off has no value"
     assert json.loads((root / "metrics/eval/moving_shapes.json").read_text())["mean_iou"] > 0.1
     page = (root / "metrics/report/index.html").read_text()
     assert "warp_error_on_objects" in page and "fits_several_objects" in page

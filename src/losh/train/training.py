@@ -242,8 +242,6 @@ def _summary(trainer: Trainer, task: TrainingTask, params: Params, root: Path) -
         start = f"{name}/"
         return {k.removeprefix(start): round(v, 4) for k, v in row.items() if k.startswith(start)}
 
-    # A loss of weight 0 has no key, but this one is in the default's documented summary.
-    kept_key = {"encoder_reference": 0.0} if params.train.start.is_embedded else {}
     return {
         "best_epoch": progress.best_epoch,
         "epochs": progress.epoch,
@@ -256,7 +254,7 @@ def _summary(trainer: Trainer, task: TrainingTask, params: Params, root: Path) -
             "all" if is_whole else "in_model_file": sum(one.numel() for one in weights),
             "trained": sum(one.numel() for one in weights if one.requires_grad),
         },
-        "loss": kept_key | section(history[-1], "loss"),
+        "loss": section(history[-1], "loss"),
         "validation": section(history[progress.best_epoch - 1], "validation"),
         "training_data": {
             name: name_training_data(name, root, held_out.get(name, {}).get(VALID, ()))
