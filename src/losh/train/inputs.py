@@ -3,6 +3,7 @@
 import json
 import shutil
 from collections import Counter
+from itertools import batched
 from pathlib import Path
 from typing import Any
 
@@ -146,7 +147,7 @@ def read_sentences(
         if not params.caches_frames:  # a cache rules flips out
             sentences |= {mirror_words(text) for text in sentences}
         ordered = sorted({texts.as_read(sentence) for sentence in sentences})
-        batches = [ordered[start : start + BATCH] for start in range(0, len(ordered), BATCH)]
+        batches = [*batched(ordered, BATCH, strict=False)]
         for batch in batches[processes.rank :: processes.world]:
             texts.add(batch)
         # By files: `gather` would leave all features in the memory of every process.

@@ -7,7 +7,7 @@ import numpy as np
 import torch
 
 from losh.core.media.masks import Rle, encode, mask_iou
-from losh.core.media.videos import F, SomeFrames, StoredVideo, Video
+from losh.core.media.videos import Picture, SomeFrames, StoredVideo, Video
 from losh.core.params import ZeroShotParams
 from losh.data.clips.samples import Sample
 from losh.inference.interface import ChunkedTracker, Tracker
@@ -35,7 +35,7 @@ class RefiningTracker:
         found = self.inner.halved(frames) if isinstance(self.inner, ChunkedTracker) else None
         return found and (replace(self, inner=found[0]), found[1])
 
-    def start(
+    def start[F: Picture](
         self, video: Video[F], sentences: Expressions
     ) -> Generator[tuple[F, list[FoundObject]]]:
         """See Tracker. An object that the inner model never sees stays empty."""
@@ -119,7 +119,7 @@ class _Replay:
 
     objects: list[dict[tuple[str, str], FoundObject]]
 
-    def start(
+    def start[F: Picture](
         self, video: Video[F], sentences: Expressions
     ) -> Generator[tuple[F, list[FoundObject]]]:
         for frame, found in zip(video.frames(), self.objects, strict=True):

@@ -25,7 +25,7 @@ class Picture(Protocol):
 F = TypeVar("F", bound=Picture, covariant=True)
 
 
-class Video(Protocol[F]):
+class Video[F: Picture](Protocol):
     """A source of frames that can be read more than once."""
 
     @property

@@ -32,8 +32,7 @@ _DEFAULT_THREADS = "LOSH_DEFAULT_THREADS"
 
 def core_count() -> int:
     """Count the cores that this process may use, by its affinity and its container's quota."""
-    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
-    return math.ceil(min(cores or 1, core_quota()))
+    return math.ceil(min(os.process_cpu_count() or 1, core_quota()))
 
 
 def memory_size() -> int:

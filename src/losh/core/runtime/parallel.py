@@ -18,7 +18,7 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from importlib.metadata import version
-from itertools import chain, cycle, islice
+from itertools import batched, chain, cycle, islice
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import Any
@@ -104,7 +104,7 @@ def map_parts[Item, Result](
         yield iter(())
         return
     size = max(1, min(PART_SIZE, len(items) // MIN_PARTS))
-    parts = [items[start : start + size] for start in range(0, len(items), size)]
+    parts = [*map(list, batched(items, size, strict=False))]
     address = os.environ.get("LOSH_CLUSTER", "").strip()
     needs = requirements or WorkerRequirements()
     with _on_cluster(address, needs) if address else _on_machine(len(items), needs) as map_:

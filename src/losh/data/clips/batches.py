@@ -13,7 +13,7 @@ import time
 from collections.abc import Generator, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import zip_longest
+from itertools import batched, zip_longest
 from types import TracebackType
 from typing import Any
 
@@ -231,7 +231,7 @@ def micro_batches(loaded: list[LoadedClip], limit: int | None = None) -> list[li
         # A pair of whole clips would double the work of a single one by padding.
         key = frames, clip.masks.shape[1], is_pair and width > 2 * height, *size
         groups.setdefault(key, []).append(clip)
-    return [group[i : i + limit] for group in groups.values() for i in range(0, len(group), limit)]
+    return [[*part] for group in groups.values() for part in batched(group, limit, strict=False)]
 
 
 @dataclass

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import batched
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote
@@ -184,4 +185,4 @@ def group_samples(samples: list[Sample], most: int) -> list[list[Sample]]:
     for sample in samples:
         key = sample.dataset, sample.video, sample.window, sample.annotated
         windows.setdefault(key, []).append(sample)
-    return [group[i : i + most] for group in windows.values() for i in range(0, len(group), most)]
+    return [[*part] for group in windows.values() for part in batched(group, most, strict=False)]

@@ -11,6 +11,7 @@ import io
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import lru_cache, partial
+from itertools import batched
 from pathlib import Path
 from typing import Any
 
@@ -139,8 +140,7 @@ def _new_estimator(params: FlowParams, version: str) -> FlowMethod:
 
 def _cut(pairs: Sequence[Pair], params: FlowParams) -> list[Sequence[Pair]]:
     """Cut a video's pairs into batches."""
-    size = params.batch_size
-    return [pairs[start : start + size] for start in range(0, len(pairs), size)]
+    return [*batched(pairs, params.batch_size, strict=False)]
 
 
 def _batches(

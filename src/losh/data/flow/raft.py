@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import importlib.metadata
 from collections.abc import Sequence
+from itertools import batched
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -154,8 +155,7 @@ class FlowEstimator(FlowMethod):
             # On a CPU a larger batch is slower, and its size would change a pair's last bits.
             size = 2 if self.device.type == "cpu" else max(1, _MOST_CELLS // (rows * columns))
             fields = []
-            for start in range(0, len(pairs), size):
-                batch = pairs[start : start + size]
+            for batch in batched(pairs, size, strict=False):
                 flow = self._refine(
                     torch.cat([encoded[a].features for a, _ in batch]),
                     torch.cat([encoded[b].features for _, b in batch]),

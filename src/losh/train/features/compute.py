@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import lru_cache, partial
+from itertools import batched
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -224,8 +225,8 @@ def _batches(wanted: Wanted, most: int) -> Iterator[tuple[bool, list[int]]]:
     """Yield a video's frames in batches, each with whether its frames are annotated."""
     for annotated in (True, False):
         frames = [t for t in wanted if wanted[t] == annotated]
-        for start in range(0, len(frames), most):
-            yield annotated, frames[start : start + most]
+        for batch in batched(frames, most, strict=False):
+            yield annotated, [*batch]
 
 
 def _sentences(sentences: list[str], weights: Weights, items: Path, out: Path) -> str:

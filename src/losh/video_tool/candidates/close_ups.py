@@ -4,6 +4,7 @@ A small input of its own for each would cost as much, but SAM 2 then spills into
 """
 
 from collections.abc import Iterator, Sequence
+from itertools import batched
 
 import numpy as np
 
@@ -22,9 +23,9 @@ LOGIT_BIAS = 0.5
 def outline_close_ups(sam: Sam2, boxes: Sequence[tuple[np.ndarray, Box]]) -> Iterator[Rle | None]:
     """Yield the mask of each box in its frame, uint8 [H, W, 3] RGB; None if it is empty."""
     half = sam.side // 2
-    for start in range(0, len(boxes), len(TILES)):
+    for batch in batched(boxes, len(TILES), strict=False):
         sheet, placed = np.zeros((sam.side, sam.side, 3), np.uint8), []
-        for (image, box), (row, column) in zip(boxes[start:], TILES, strict=False):
+        for (image, box), (row, column) in zip(batch, TILES, strict=False):
             left, top, right, bottom = window = _surroundings(box, image)
             x, y = column * half, row * half
             sheet[y : y + half, x : x + half] = crop_and_resize(image, window, half)

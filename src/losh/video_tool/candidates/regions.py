@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import batched
 from math import log
 
 import cv2
@@ -118,7 +119,7 @@ def embed(
     how = matcher, side, view
     kept = [(frames[r.frame].embeddings, (how, r.mask["counts"])) for r in regions]
     new, size = [i for i, (known, key) in enumerate(kept) if key not in known], BATCH if side else 1
-    batches = [new[start : start + size] for start in range(0, len(new), size)]
+    batches = [*batched(new, size, strict=False)]
     for batch in Progress(batches, "compare", unit="step", leave=False) if new else ():
         masked = [(frames[regions[i].frame].image, regions[i].mask) for i in batch]
         found = (

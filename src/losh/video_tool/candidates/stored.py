@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Literal
 
 from losh.core.media.masks import encode, mask_iou
-from losh.core.media.videos import F, Video
+from losh.core.media.videos import Picture, Video
 from losh.core.params.zero_shot import ChoiceRule
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError
@@ -36,7 +36,7 @@ class CandidateTracker:
     all_tracked: bool = True
     """False if the candidates that no rule chooses have masks in key frames only."""
 
-    def start(
+    def start[F: Picture](
         self, video: Video[F], sentences: Expressions
     ) -> Generator[tuple[F, list[FoundObject]]]:
         """See Tracker.

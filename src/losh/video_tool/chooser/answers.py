@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from itertools import batched
 
 import numpy as np
 import torch
@@ -77,8 +78,7 @@ def answer(
     model.eval()
     device, answers = model.base.centre.device, {}
     order = sorted(range(len(questions)), key=lambda i: size_of(questions[i]))
-    for start in range(0, len(order), BATCH):
-        part = order[start : start + BATCH]
+    for part in batched(order, BATCH, strict=False):
         asked = [questions[i] for i in part]
         flipped = [replace(q, objects=[replace(one) for one in q.objects]) for q in asked]
         for question in flipped:

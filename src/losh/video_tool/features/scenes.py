@@ -5,6 +5,7 @@ import hashlib
 import json
 from collections.abc import Callable, Sequence
 from functools import partial
+from itertools import batched
 from pathlib import Path
 from typing import Any
 
@@ -139,7 +140,7 @@ def _captions(table: pd.DataFrame, embedder: Embedder, items: Path, name: str) -
     texts = sorted({*PROBES, *(one for text in sentences for one in captions_of(text))})
     files = {text: items / f"{fingerprint(text)}.safetensors" for text in texts}
     missing = [task for task in files.items() if read_item(task[1]) is None]
-    batches = [missing[start : start + BATCH] for start in range(0, len(missing), BATCH)]
+    batches = [*batched(missing, BATCH, strict=False)]
     with map_items(embedder.captions, batches, REQUIREMENTS) as done:
         list(Progress(done, f"captions {name}", len(batches), unit="batch"))
     return files

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache, partial
+from itertools import batched
 from typing import Any
 
 import numpy as np
@@ -217,8 +218,7 @@ class Sam2:
     ) -> list[list[tuple[Rle, float]]]:
         """Do what `segment` does for boxes, or for points. A GPU takes them in batches."""
         found, most = [], 4 * self.batch if self.batch > 1 else 1
-        for start in range(0, len(places), most):
-            batch = places[start : start + most]
+        for batch in batched(places, most, strict=False):
             points, labels = zip(*(self.points(frame, where) for where in batch), strict=True)
             logits, ious = self._decode(frame, torch.cat(points, 1), torch.cat(labels, 1), several)
             masks = iter(paste_all(logits.flatten(0, 1), frame.window, frame.size))

@@ -9,7 +9,7 @@ from typing import Any, ClassVar
 
 import torch
 
-from losh.core.media.videos import F, Video
+from losh.core.media.videos import Picture, Video
 from losh.core.params import ZeroShotParams
 from losh.core.params.zero_shot import ChoiceRule
 from losh.core.params.zero_shot_models import MODELS
@@ -57,7 +57,7 @@ class CandidateModel(ABC):
     needs_neighbours: ClassVar[bool] = True
     """Whether a dataset's frames between the annotated ones must be searched too."""
 
-    def start(
+    def start[F: Picture](
         self, video: Video[F], sentences: Expressions
     ) -> Generator[tuple[F, list[FoundObject]]]:
         """See Tracker. A sentence that nothing fits gets a note and empty masks."""
@@ -83,7 +83,7 @@ class CandidateModel(ABC):
         shots = find_shots(video, changes) if self.params.cuts else []
         return read_key_frames(video, self.params.key_frames, shots, changes)
 
-    def follow(
+    def follow[F: Picture](
         self, video: Video[F], targets: Sequence[Target]
     ) -> Generator[tuple[F, list[FoundObject]]]:
         """Track one target per sentence, and yield as `start` does.
