@@ -1,7 +1,5 @@
 """The versions of a file or folder under `dvc add`: in the workspace, DVC's cache and git."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Stage train_data: the digests of what a training reads of train.datasets, for DVC to watch."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from pathlib import Path
@@ -33,7 +31,7 @@ class TrainingPart:
     """The folder data/."""
     index: dict[str, Any]
     """Of all stored frames."""
-    rows: pd.DataFrame
+    rows: "pd.DataFrame"
     """Of the table of expressions, in its order."""
 
     @classmethod

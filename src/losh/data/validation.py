@@ -1,7 +1,5 @@
 """Which videos are held out of training, to choose the best epoch on."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -18,8 +16,8 @@ VALID = "valid"
 
 def held_out_videos(
     name: str,
-    expressions: pd.DataFrame,
-    params: Params,
+    expressions: "pd.DataFrame",
+    params: "Params",
     index: Mapping[str, Any],
     subjects: Mapping[str, str] | None = None,
 ) -> set[str]:
@@ -52,7 +50,7 @@ def held_out_videos(
     return share_of(sources, "" if pictures else name, options.validation_fraction, options.seed)
 
 
-def _dispensable(subjects: dict[str, set[str]], name: str, params: Params) -> set[str]:
+def _dispensable(subjects: dict[str, set[str]], name: str, params: "Params") -> set[str]:
     """Draw videos as `share_of` does, but never the last one that shows a subject."""
     options, held_out = params.train, set[str]()
     wanted = max(1, round(options.validation_fraction * len(subjects)))
@@ -63,7 +61,7 @@ def _dispensable(subjects: dict[str, set[str]], name: str, params: Params) -> se
     return held_out
 
 
-def valid_videos(name: str, expressions: pd.DataFrame, params: Params) -> set[str]:
+def valid_videos(name: str, expressions: "pd.DataFrame", params: "Params") -> set[str]:
     """Return the videos of the split `valid`, if the dataset is a user's folder."""
     is_used = traits_of(params.datasets[name].kind).validates_on_valid
     return set(expressions["video"][expressions["split"] == VALID]) if is_used else set()

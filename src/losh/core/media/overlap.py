@@ -1,7 +1,5 @@
 """The A2D-Sentences scores of predicted and true masks, over samples."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

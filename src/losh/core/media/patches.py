@@ -1,7 +1,5 @@
 """Masks within their boxes: the work for an object grows with its size, not with the frame's."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

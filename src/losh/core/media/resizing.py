@@ -1,7 +1,5 @@
 """Resize frames, masks and flow, warp by flow, and compute the network's input size."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Literal
 

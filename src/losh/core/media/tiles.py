@@ -4,8 +4,6 @@ A scale is pixels of the network's input per pixel of the frame. None stands for
 resized to the input.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

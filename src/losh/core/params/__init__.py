@@ -1,7 +1,5 @@
 """The typed schema of params.yaml: every key, its type and its range, checked before any work."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

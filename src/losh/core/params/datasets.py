@@ -1,7 +1,5 @@
 """The section datasets."""
 
-from __future__ import annotations
-
 import pkgutil
 import re
 from typing import Annotated, Literal

@@ -1,7 +1,5 @@
 """The section flow."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from pydantic import Field, model_validator

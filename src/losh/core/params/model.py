@@ -1,7 +1,5 @@
 """The section model, and what the sections of base pipelines share."""
 
-from __future__ import annotations
-
 from math import gcd, lcm, prod
 from typing import Annotated, ClassVar, Literal
 

@@ -3,8 +3,6 @@
 Read from the machine and the environment, never from params.yaml.
 """
 
-from __future__ import annotations
-
 import ctypes
 import functools
 import math
@@ -69,7 +67,7 @@ def asked_device() -> str:
     return os.environ.get("LOSH_DEVICE", "").strip().lower()
 
 
-def pick_device(local_rank: int = 0) -> torch.device:
+def pick_device(local_rank: int = 0) -> "torch.device":
     """Return what LOSH_DEVICE names (cpu, mps), else this process's CUDA device, else the CPU.
 
     Warns once where the machine has a GPU that torch does not find.
@@ -112,7 +110,7 @@ def check_device() -> None:
         pick_device(gpu)
 
 
-def loader_workers(device: torch.device) -> int:
+def loader_workers(device: "torch.device") -> int:
     """Return how many processes load samples for one training or evaluating process.
 
     LOSH_WORKERS, else up to 8 with a GPU. On a CPU 1, or 0 where several processes share the cores.

@@ -1,7 +1,5 @@
 """The type that networks compute in. It decides results, so DVC watches this file."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,7 +9,7 @@ if TYPE_CHECKING:
     import torch
 
 
-def pick_precision(precision: str, device: torch.device) -> torch.dtype:
+def pick_precision(precision: str, device: "torch.device") -> "torch.dtype":
     """Return the autocast type of `precision`: fp32, bf16, fp16 or auto.
 
     `auto` is bf16 where a GPU computes it, else fp16 on a GPU, and fp32 on a CPU and on MPS.

@@ -1,7 +1,5 @@
 """Read other people's weight files: backbones, networks for flow, and released checkpoints."""
 
-from __future__ import annotations
-
 import re
 import zipfile
 from argparse import Namespace
@@ -67,7 +65,7 @@ def _failed_download(path: Path, error: Exception) -> str | None:
     return "an incomplete download" if is_cut_zip or is_cut_pickle or not start else None
 
 
-def state_dict_in(content: Any, wanted: Collection[str] = ()) -> dict[str, Tensor]:
+def state_dict_in(content: Any, wanted: Collection[str] = ()) -> "dict[str, Tensor]":
     """Return the weights in a file's content, without wrappers and prefixes; {} if it has none.
 
     Args:

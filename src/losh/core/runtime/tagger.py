@@ -4,8 +4,6 @@ spaCy does not publish it on the package index, so it cannot be a requirement. A
 fetches it.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import warnings
@@ -43,7 +41,7 @@ class NoTagger(UserError):
 
 
 @functools.cache
-def load_tagger() -> Language:
+def load_tagger() -> "Language":
     """Load the model's part-of-speech tagger, once per process.
 
     Raises:

@@ -1,7 +1,5 @@
 """Samples: pairs of expressions with the windows of frames that they describe."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -44,7 +42,7 @@ class Sample:
     """The recordings that its video was cut from, where videos share them."""
     dense: bool = False
     """Whether its frame may lack the instance, and void pixels count neither way."""
-    make_target: Callable[[Mapping[str, np.ndarray]], tuple[np.ndarray, np.ndarray]] | None = None
+    make_target: "Callable[[Mapping[str, np.ndarray]], tuple[np.ndarray, np.ndarray]] | None" = None
     """Of a dense sample whose target is no stored instance: makes it from a frame's masks by
     instance, together with each pixel's weight."""
     tile: int = 0
@@ -59,7 +57,7 @@ def fold_text(sentence: str) -> str:
     return " ".join(sentence.lower().split())
 
 
-def read_expressions(path: Path) -> pd.DataFrame:
+def read_expressions(path: Path) -> "pd.DataFrame":
     """Read data/short_text/<name>.csv with every field as text."""
     try:
         table = read_cells(path)
@@ -80,7 +78,7 @@ def protocol_of(index: Mapping[str, Any], split: str) -> str:
 
 def build_samples(
     store: FrameStore,
-    expressions: pd.DataFrame,
+    expressions: "pd.DataFrame",
     train: bool,
     sparse: bool = False,
     dense: bool = False,

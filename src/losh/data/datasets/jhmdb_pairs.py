@@ -4,8 +4,6 @@ A pair is an ordinary video with two instances; no later stage learns where the 
 docs/reference/datasets.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 import random
 from collections.abc import Iterator
@@ -76,7 +74,7 @@ class Reader(DatasetReader):
         there = self.singles.folders
         return [(splits[part], clip in there) for clip, part in parts.items() if part in splits]
 
-    def choose(self, params: PairsParams) -> dict[str, Any]:
+    def choose(self, params: "PairsParams") -> dict[str, Any]:
         """Draw the pairs and their annotated frames; return the record.
 
         Raises:
@@ -117,7 +115,7 @@ class Reader(DatasetReader):
             if video in folders and jhmdb.part_of(source_of(video)) in parts
         ]
 
-    def _draw_frames(self, clips: list[str], params: PairsParams) -> list[int]:
+    def _draw_frames(self, clips: list[str], params: "PairsParams") -> list[int]:
         """Draw 0-based frames that have both masks and both neighbours."""
         inner = range(1, min(self.singles.usable_frames(clip) for clip in clips) - 1)
         generator = random.Random(f"{params.seed}/{'/'.join(clips)}")

@@ -1,7 +1,5 @@
 """Import ptlflow, and give one of its networks the weights that `flow.checkpoint` names."""
 
-from __future__ import annotations
-
 import io
 import warnings
 from collections.abc import Iterator
@@ -38,7 +36,7 @@ def import_ptlflow() -> ModuleType:
     return ptlflow
 
 
-def load_weights(network: BaseModel, model: str, checkpoint: str, *fixes: Settings) -> None:
+def load_weights(network: "BaseModel", model: str, checkpoint: str, *fixes: Settings) -> None:
     """Load weights into ptlflow's network `model`, with the settings that ptlflow stores with them.
 
     ptlflow's own loader reads no safetensors, and takes a folder such as kitti/ for the checkpoint.

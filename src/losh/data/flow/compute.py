@@ -5,8 +5,6 @@ Flow is stored in one HDF5 file per video, int16 fixed point, one compressed chu
 rounding error of at most 1/128 px is far below any method's own, and 512 px can be stored.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing

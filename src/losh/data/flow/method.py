@@ -1,7 +1,5 @@
 """What a method of optical flow implements."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -20,7 +18,7 @@ class FlowMethod(ABC):
     uses_torch: ClassVar[bool] = False
     """Whether it runs on `device`, in one process per GPU. Else each core has a process."""
 
-    def __init__(self, params: FlowParams, device: torch.device | str = "cpu") -> None:
+    def __init__(self, params: FlowParams, device: "torch.device | str" = "cpu") -> None:
         self.params, self.device = params, device
 
     @staticmethod

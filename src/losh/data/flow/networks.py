@@ -1,7 +1,5 @@
 """Any network of ptlflow by its name, with ptlflow's settings and through its `forward`."""
 
-from __future__ import annotations
-
 import difflib
 import importlib.metadata
 from collections.abc import Iterator
@@ -38,7 +36,7 @@ class PtlflowNetwork(FlowMethod):
     uses_torch = True
 
     def __init__(
-        self, params: FlowParams, device: torch.device | str = "cpu", trained: bool = True
+        self, params: FlowParams, device: "torch.device | str" = "cpu", trained: bool = True
     ) -> None:
         super().__init__(params, device)
         require_names(params)
@@ -147,7 +145,7 @@ def require_names(params: FlowParams) -> None:
 
 
 @contextmanager
-def _seeded_run(failure: str, device: torch.device | None = None) -> Iterator[None]:
+def _seeded_run(failure: str, device: "torch.device | None" = None) -> Iterator[None]:
     """Run ptlflow quietly from the seed 0; its errors become a UserError that says `failure`."""
     import torch
 

@@ -4,8 +4,6 @@ torch and ptlflow take seconds to import, so the functions do that: a process th
 workers needs no more than `FlowEstimator.identity`.
 """
 
-from __future__ import annotations
-
 import importlib.metadata
 from collections.abc import Sequence
 from itertools import batched
@@ -30,12 +28,12 @@ _MOST_CELLS = 2**16 - 1
 """Of a batch: ptlflow gives grid_sample a row per cell, and cuDNN takes no more (pytorch#88380)."""
 
 
-def new_network(model: str, iterations: int) -> BaseModel:
+def new_network(model: str, iterations: int) -> "BaseModel":
     """Build ptlflow's `model` (raft_small or raft), untrained, with `iterations` refinements."""
     return import_ptlflow().get_model_reference(model)(iters=iterations)
 
 
-def load_network(model: str, checkpoint: str, iterations: int) -> BaseModel:
+def load_network(model: str, checkpoint: str, iterations: int) -> "BaseModel":
     """Return the network with the weights that `flow.checkpoint` names, in eval mode.
 
     Args:
@@ -56,7 +54,7 @@ def _resolved(model: str, checkpoint: str) -> str:
     return str(EMBEDDED[model]) if checkpoint == "embedded" and model in EMBEDDED else checkpoint
 
 
-def pad_images(images: Tensor) -> tuple[Tensor, tuple[int, int, int, int]]:
+def pad_images(images: "Tensor") -> "tuple[Tensor, tuple[int, int, int, int]]":
     """Repeat the border until both sides are multiples of 8 and at least 128 pixels.
 
     Args:
@@ -75,7 +73,7 @@ def pad_images(images: Tensor) -> tuple[Tensor, tuple[int, int, int, int]]:
     return functional.pad(images, padding, mode="replicate"), padding
 
 
-def run_network(network: BaseModel, first: Tensor, second: Tensor) -> list[Tensor]:
+def run_network(network: "BaseModel", first: "Tensor", second: "Tensor") -> "list[Tensor]":
     """Flow from first to second.
 
     Args:
@@ -98,8 +96,8 @@ def run_network(network: BaseModel, first: Tensor, second: Tensor) -> list[Tenso
 class _Encoded(NamedTuple):
     """What RAFT's two encoders make of B frames, each [B, C, H / 8, W / 8]."""
 
-    features: Tensor
-    context: Tensor
+    features: "Tensor"
+    context: "Tensor"
 
 
 class FlowEstimator(FlowMethod):
@@ -113,9 +111,9 @@ class FlowEstimator(FlowMethod):
     """
 
     uses_torch = True
-    device: torch.device
+    device: "torch.device"
 
-    def __init__(self, params: FlowParams, device: torch.device | str = "cpu") -> None:
+    def __init__(self, params: FlowParams, device: "torch.device | str" = "cpu") -> None:
         import torch
 
         super().__init__(params, torch.device(device))
@@ -175,7 +173,7 @@ class FlowEstimator(FlowMethod):
             self._last = frame.copy(), _Encoded(self.network.fnet(image), self.network.cnet(image))
         return self._last[1]
 
-    def _refine(self, source: Tensor, target: Tensor, context: Tensor) -> Tensor:
+    def _refine(self, source: "Tensor", target: "Tensor", context: "Tensor") -> "Tensor":
         """Run RAFT's iterations (section 3.3) on [B, C, h, w] each -> flow [B, 2, 8 h, 8 w]."""
         import torch
         from ptlflow.models.raft.corr import CorrBlock

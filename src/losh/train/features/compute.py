@@ -4,8 +4,6 @@ Finished items wait in scratch/compute_features/, named by their pixels or words
 encoder. So a killed run continues, and datasets and experiments share what they have in common.
 """
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 from collections.abc import Iterator, Sequence
@@ -255,7 +253,7 @@ def _encode_sentences(weights: Weights, tasks: Sequence[_Sentence]) -> Iterator[
 
 # Once per process. `items` stands for the weights: a cluster's worker may outlive their files.
 @lru_cache(maxsize=1)
-def _frame_encoders(backbone: str, precision: str, items: Path) -> FrameEncoders:
+def _frame_encoders(backbone: str, precision: str, items: Path) -> "FrameEncoders":
     from losh.networks.pretrained.frozen.vision import FrameEncoders
 
     recipe = VisionRecipe(BackboneParams.model_validate_json(backbone))
@@ -263,13 +261,13 @@ def _frame_encoders(backbone: str, precision: str, items: Path) -> FrameEncoders
 
 
 @lru_cache(maxsize=1)
-def _text_tower(weights: Weights, items: Path) -> TextTower:
+def _text_tower(weights: Weights, items: Path) -> "TextTower":
     from losh.networks.pretrained.frozen.text import TextTower
 
     return TextTower(weights)
 
 
-def _save(path: Path, tensors: dict[str, Tensor]) -> str:
+def _save(path: Path, tensors: "dict[str, Tensor]") -> str:
     """Write tensors; return the file's digest."""
     from safetensors.torch import save_file
 

@@ -3,8 +3,6 @@
 Nothing slow is imported: `losh predict` reads this before it checks its arguments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Protocol
@@ -42,19 +40,19 @@ class Candidate:
     """Long expression -> how well it fits, 0 to 1. Empty where there is no other candidate."""
     cues: dict[str, float] = field(default_factory=dict)
     """The chooser's evidence, by name."""
-    regions: tuple[Region, ...] = field(default=(), compare=False, repr=False)
+    regions: "tuple[Region, ...]" = field(default=(), compare=False, repr=False)
     """What was detected of it in key frames, the clearest first. Not stored."""
     prompts: tuple[Prompt, ...] = ()
     """Where SAM 2 starts to follow it. Empty if `masks` is its whole track. Not stored."""
     confidences: dict[int, float] = field(default_factory=dict, compare=False, repr=False)
     """By frame, 0 to 1: SAM 2's confidence in the masks that it has followed. Not stored."""
-    detections: Mapping[int, Sequence[Detection]] = field(
+    detections: "Mapping[int, Sequence[Detection]]" = field(
         default_factory=dict, compare=False, repr=False
     )
     """Of a plural's candidate, all that the class detector found, by key frame. Not stored."""
 
     @classmethod
-    def of(cls, regions: Sequence[Region], count: int) -> Candidate:
+    def of(cls, regions: "Sequence[Region]", count: int) -> Candidate:
         """Return the object that regions show, the clearest first, in a video of `count` frames."""
         masks = {region.frame: region.mask for region in regions}
         prompts = tuple(
@@ -89,7 +87,7 @@ class Candidate:
         return self.prompts[0].mask if self.prompts else self.masks[self.frame]
 
 
-def votes_of(regions: Sequence[Region]) -> dict[str, float]:
+def votes_of(regions: "Sequence[Region]") -> dict[str, float]:
     """Return the sum of the regions' confidences by their labels."""
     votes: dict[str, float] = {}
     for region in regions:
@@ -168,7 +166,7 @@ class Chooser(Protocol):
     """The second step: which candidates a sentence means."""
 
     def choose(
-        self, sentence: tuple[str, str], candidates: Sequence[Candidate], frames: KeyFrames
+        self, sentence: tuple[str, str], candidates: Sequence[Candidate], frames: "KeyFrames"
     ) -> Ranking:
         """Score the candidates and choose among them; `Ranking.of` builds the answer.
 

@@ -3,8 +3,6 @@
 Shape letters: N objects, T frames, P pixels. Lengths are in pixels, and points are x, y.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 Nothing is guessed without a note. docs/reference/short_text.md gives each reading.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 

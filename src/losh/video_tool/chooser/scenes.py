@@ -1,7 +1,5 @@
 """Scenes: pictures as lists of objects, which the stage compute_features caches for the chooser."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Masks of all but an object: --invert, "everything except X" and "the background"."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Generator, Sequence
 from contextlib import closing
@@ -116,7 +114,7 @@ class Subjects:
                 yield replace(masked, masks=masks, scores=scores, streams=streams, parts=parts)
 
 
-def rank(model: CandidateModel, clip: Clip, expressions: Sequence[Expression]) -> list[Ranking]:
+def rank(model: "CandidateModel", clip: Clip, expressions: Sequence[Expression]) -> list[Ranking]:
     """Rank each searched sentence's candidates; of FOREGROUND, all sure ones are chosen."""
     groups = [KINDS if one.long == FOREGROUND else (one,) for one in expressions]
     found = iter(model.propose(clip, [one for group in groups for one in group]))

@@ -1,7 +1,5 @@
 """A frame with its masks: one for each sentence, and one for each object of a plural."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property

@@ -3,8 +3,6 @@
 The network's libraries take seconds to import. They come last, after all other checks.
 """
 
-from __future__ import annotations
-
 import sys
 from array import array
 from collections.abc import Callable, Generator, Sequence
@@ -207,7 +205,7 @@ class Session:
         if self.loaded or self.settings.strict:
             self._load(False, True).check_wording(sentences)
 
-    def _load(self, is_corrected: bool, search: bool) -> Model:
+    def _load(self, is_corrected: bool, search: bool) -> "Model":
         if self.loaded is None:
             from losh.video_tool.predict.model import load
 
@@ -230,7 +228,7 @@ class Session:
         return self.loaded
 
     def _expressions(
-        self, model: Model, subjects: Subjects, shorts: Sequence[str] | None, read: list[str]
+        self, model: "Model", subjects: Subjects, shorts: Sequence[str] | None, read: list[str]
     ) -> list[Expression]:
         """Return the sentences as the model reads them, and say what the user should know.
 
@@ -292,7 +290,7 @@ def as_entry(request: Request) -> Request:
     return replace(request, files=replace(request.files, shared=shared))
 
 
-def introduce(model: Model, say: Callable[[str], None], search: bool = True) -> None:
+def introduce(model: "Model", say: Callable[[str], None], search: bool = True) -> None:
     """Say what the weights are, and how much of them is still to be downloaded."""
     say(f"weights: {model.trained_on}")
     try:
@@ -302,7 +300,7 @@ def introduce(model: Model, say: Callable[[str], None], search: bool = True) -> 
         say("the first use downloads weights from the Hugging Face hub")
 
 
-def warnings_about(sentences: Sequence[str], model: Model) -> list[str]:
+def warnings_about(sentences: Sequence[str], model: "Model") -> list[str]:
     """Return a line about words that the weights never saw, if there are any."""
     if not (words := model.unknown_words(sentences)):
         return []

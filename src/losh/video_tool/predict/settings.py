@@ -3,8 +3,6 @@
 Nothing slow is imported, so that mistakes are reported at once.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys
@@ -100,7 +98,7 @@ class Settings:
         print(f"note: {note}", file=sys.stderr)
         return self
 
-    def zero_shot_params(self) -> ZeroShotParams:
+    def zero_shot_params(self) -> "ZeroShotParams":
         """Return the section zero_shot of ./params.yaml, overridden by `zero_shot`.
 
         What neither gives has its default for a user's own video. Other sections are not read.
@@ -123,7 +121,7 @@ class Settings:
         return _check_zero_shot(saved.model_dump() | given, "settings").for_own_video()
 
 
-def _check_zero_shot(section: Any, where: str) -> ZeroShotParams:
+def _check_zero_shot(section: Any, where: str) -> "ZeroShotParams":
     from pydantic import ValidationError
 
     from losh.core.params import ZeroShotParams

@@ -1,7 +1,5 @@
 """Stage find_candidates: a zero-shot model finds objects that fit a dataset's expressions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache, cached_property, partial
@@ -55,7 +53,7 @@ class Task:
 class Search:
     """What to look for in a video."""
 
-    rows: pd.DataFrame
+    rows: "pd.DataFrame"
     """Of the table of expressions."""
     frames: list[int] | None = None
     """See Task."""
@@ -116,7 +114,7 @@ class Searches:
             write_item(task.target, find_in_stored_video(root, self.model, self.params, task))
         return read_candidates(task.target)
 
-    def tracker(self, rule: ChoiceRule) -> CandidateTracker:
+    def tracker(self, rule: "ChoiceRule") -> CandidateTracker:
         """Return a tracker of stored videos, which chooses by a rule among what it finds."""
         return _tracker({"model": self.model} | self.finder.index, rule, self.find)
 
@@ -169,8 +167,8 @@ def find_candidates(
 
 
 def make_model(
-    model: str, params: ZeroShotParams, device: torch.device | None = None
-) -> CandidateModel:
+    model: str, params: ZeroShotParams, device: "torch.device | None" = None
+) -> "CandidateModel":
     """Return a model of `MODELS`; nothing is loaded yet.
 
     Args:
@@ -185,7 +183,7 @@ def make_model(
     return kinds[model](params, device or torch.device("cpu"), name=model)
 
 
-def stored_candidates(folder: Path, rule: ChoiceRule) -> CandidateTracker | None:
+def stored_candidates(folder: Path, rule: "ChoiceRule") -> CandidateTracker | None:
     """Return the tracker of a dataset's candidates (data/candidates/<name>).
 
     None if no zero-shot model was run.
@@ -203,7 +201,7 @@ def stored_candidates(folder: Path, rule: ChoiceRule) -> CandidateTracker | None
 
 
 def _tracker(
-    index: dict[str, Any], rule: ChoiceRule, find: Callable[[Video, Expressions], Candidates]
+    index: dict[str, Any], rule: "ChoiceRule", find: Callable[[Video, Expressions], Candidates]
 ) -> CandidateTracker:
     if rule not in (rules := make_model(index["model"], ZeroShotParams()).rules):
         raise UserError(
