@@ -2,7 +2,6 @@
 
 import errno
 import os
-import tempfile
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -67,12 +66,12 @@ def test_read_only_scores_are_read_and_a_missing_one_names_the_folder(tmp_path, 
     def opened():
         return finished_parts(tmp_path, "model", Processes(0, 1, None), tmp_path / "out", True)
 
-    def refuse(*paths, dir=None, **_):
-        raise OSError(errno.EROFS, "Read-only file system", dir and f"{dir}/.part")
+    def refuse(path, *_, **__):
+        raise OSError(errno.EROFS, "Read-only file system", str(path))
 
     with opened() as parts:
         parts.write("key", PART)
-    for place in ((os, "utime"), (os, "unlink"), (Path, "touch"), (tempfile, "mkstemp")):
+    for place in ((os, "utime"), (os, "unlink"), (Path, "touch")):
         monkeypatch.setattr(*place, refuse)  # root may write whatever the permissions are
     with one_line_error("evaluate/scored/model", "Read-only"), opened() as parts:
         assert parts.read("key") == PART
