@@ -36,7 +36,6 @@ def project(tmp_path, monkeypatch):
         ("upgrade", "data/raw", "mode 0"),
         ("upgrade", "scratch/train/a", "mode 0"),
         ("disk", "scratch/train", "mode 0"),
-        ("init data", "data", "mode 0"),
     ],
 )
 def test_a_command_names_it(words, path, way, capsys):

@@ -502,12 +502,12 @@ def test_check_names_what_is_closed_to_us(kind, name, mode, made):
 
 @pytest.mark.parametrize(
     ("kind", "linked"),
-    [(YOUTUBE, "train/JPEGImages/train000001"), ("folder", "expressions.csv")],
+    [(YOUTUBE, "train/JPEGImages/train000001"), ("folder", "masks/walk")],
 )
 def test_download_names_a_link_into_a_closed_folder(kind, linked, made, capsys):
-    source = made(kind, "lab")
+    params = check(kind, made(kind, "lab"))
     with closed(Path("lab", linked), "link"), pytest.raises(SystemExit), one_line_errors():
-        run(kind, source)
+        download("mine", params, RAW)
     (line,) = (x for x in capsys.readouterr().err.splitlines() if x.startswith("error"))
     assert linked in line and "Permission denied" in line
 
