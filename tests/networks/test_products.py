@@ -6,6 +6,7 @@ import pickle
 import pytest
 import torch
 from torch import nn
+from torch.autograd import forward_ad
 from torch.utils.checkpoint import checkpoint
 from torch.utils.flop_counter import FlopCounterMode
 
@@ -170,3 +171,86 @@ def test_the_default_sizes_stay_plain_and_the_published_ones_do_not(base):
     raw[base] |= {"d_model": 256, "ffn_dim": 2048}
     for end in ("0.attn.qkv", "encoder.0.linear1", "decoder.0.linear1"):
         assert any(name.replace(".layers", "").endswith(end) for name in changed()), end
+
+
+def test_other_processors_keep_the_classes_of_their_layers(monkeypatch):
+    monkeypatch.setattr(products, "is_mkl_slow", lambda: False)
+    network = with_fast_products(nn.Sequential(nn.Conv2d(128, 96, 1), nn.Linear(512, 512)))
+    assert [type(one) for one in network] == [nn.Conv2d, nn.Linear]
+
+
+@pytest.mark.parametrize(
+    ("owner", "name"),
+    [(torch._C, "_len_torch_dispatch_stack"), (torch._C._functorch, "is_legacy_batchedtensor")],
+)
+def test_a_torch_without_a_private_name_keeps_its_own_products(owner, name, shapes, monkeypatch):
+    (plain, fast), x = networks(), torch.randn(64, 256)
+    monkeypatch.delattr(owner, name)
+    assert torch.equal(fast(x), plain(x)) and not shapes
+
+
+def views(rows, width):
+    """Return matrices that are not dense: a slice, one repeated number, and overlapping rows."""
+    overlapping = torch.randn(rows + width - 1).unfold(0, width, 1)
+    return torch.randn(rows, 2 * width)[:, :width], torch.ones(()).expand(rows, width), overlapping
+
+
+@pytest.mark.parametrize("few_shapes", [False, True])
+@pytest.mark.parametrize("sizes", [(256, 1024), (1024, 256)])
+def test_onednn_gets_dense_factors_and_gives_dense_gradients(sizes, few_shapes, monkeypatch):
+    """With a second factor that is not dense, it is hundreds of times slower."""
+    usual, are_dense = torch.ops.mkldnn._linear_pointwise, []
+
+    def noting(x, weight, *rest):
+        are_dense.append(weight.is_contiguous() or weight.T.is_contiguous())
+        return usual(x, weight, *rest)
+
+    monkeypatch.setattr(torch.ops.mkldnn, "_linear_pointwise", noting)
+    plain = nn.Linear(*sizes)
+    fast = with_fast_products(copy.deepcopy(plain), few_shapes)
+    for x, grad in zip(views(64, sizes[0]), views(64, sizes[1]), strict=True):
+        x.requires_grad_()
+        found, expected = (
+            torch.autograd.grad(one(x), [x, *one.parameters()], grad) for one in (fast, plain)
+        )
+        assert_close(found, expected)
+        assert are_dense and all(are_dense) and found[1].is_contiguous()
+
+
+@pytest.mark.parametrize("name", ["weight", "bias"])
+def test_strided_parameters_give_the_plain_values(name):
+    (plain, fast), x = networks(), torch.randn(64, 256)
+    twice = torch.stack([getattr(plain[0], name).detach()] * 2, -1)
+    setattr(fast[0], name, nn.Parameter(twice[..., 0]))
+    assert_close(gradients(fast, x), gradients(plain, x))
+
+
+def test_batched_gradients_are_those_of_the_plain_layers():
+    x, grads = torch.randn(64, 256, requires_grad=True), torch.randn(2, 64, 96)
+    expected, found = (
+        torch.autograd.grad(one(x), [x, *one.parameters()], grads, is_grads_batched=True)
+        for one in networks()
+    )
+    assert_close(found, expected)
+
+
+@pytest.mark.filterwarnings("ignore:`torch.jit.script`")  # torch scripts its own derivatives
+@pytest.mark.parametrize("name", ["input", "weight", "bias"])
+def test_forward_mode_derivatives_are_those_of_the_plain_layers(name):
+    def tangent(layer):
+        given = {"input": torch.ones(64, 256), **dict(layer.named_parameters())}
+        with forward_ad.dual_level():
+            given[name] = forward_ad.make_dual(given[name], torch.ones_like(given[name]))
+            x = given.pop("input")
+            return forward_ad.unpack_dual(torch.func.functional_call(layer, given, x)).tangent
+
+    plain, fast = networks()
+    assert torch.equal(tangent(fast[0]), tangent(plain[0]))
+
+
+@pytest.mark.filterwarnings("ignore:The PyTorch API of nested tensors")
+@pytest.mark.parametrize("layout", [torch.strided, torch.jagged])
+def test_nested_tensors_get_the_plain_values(layout):
+    x = torch.nested.nested_tensor([torch.randn(40, 256), torch.randn(50, 256)], layout=layout)
+    plain, fast = networks()
+    assert_close(fast[0](x).unbind(), plain[0](x).unbind())

@@ -6,12 +6,14 @@ choice depends on the processor and on shapes, never on a timing, so a run repea
 
 from functools import cache, reduce
 from itertools import product
+from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
+from torch.autograd.forward_ad import unpack_dual
 
 WIDE = 2**18
 """Weights of one layer from which a network is worth it; the default's largest has 2**16."""
@@ -21,19 +23,27 @@ BLOCK = 4096
 """Most rows that oneDNN gets at once, unless a layer has `few_shapes`."""
 LEAST_KEYS, QUERIES = 1024, 512
 """Keys from which attention is worth it, and queries whose scores fit a processor's cache."""
+_PRIVATE = (
+    "ops.mkldnn._linear_pointwise",
+    "_C._len_torch_dispatch_stack",
+    "_C._are_functorch_transforms_active",
+    "_C._functorch.is_legacy_batchedtensor",
+)
+"""The names of torch that this file calls, and that a later version may lack."""
 
 
 def with_fast_products[Network: nn.Module](network: Network, few_shapes: bool = False) -> Network:
     """Give a wide network `Linear` and `PointwiseConv` for its plain layers; return it.
 
-    The layers stay the same objects, with their parameters, names and hooks.
+    Only where `is_mkl_slow`. The layers stay the same objects, with their parameters, names and
+    hooks.
 
     Args:
         few_shapes: its inputs have a handful of sizes, so their rows need no padding.
     """
     modules: list[Any] = [*network.modules()]
     layers = [one for one in modules if type(one) in (nn.Linear, Linear)]
-    if any(one.in_features * one.out_features >= WIDE for one in layers):
+    if is_mkl_slow() and any(one.in_features * one.out_features >= WIDE for one in layers):
         for layer in layers:
             layer.__class__, layer.few_shapes = Linear, few_shapes
         for one in modules:
@@ -51,7 +61,7 @@ class Linear(nn.Linear):
     def forward(self, input: Tensor) -> Tensor:
         """[..., in_features] -> [..., out_features]."""
         weight = self.weight
-        if not _suits_onednn(input, weight, -1):
+        if not _suits_onednn(input, weight, -1, self.bias):
             return F.linear(input, weight, self.bias)
         rows = _Product.apply(input.flatten(0, -2), weight, self.bias, self.few_shapes)
         return rows.unflatten(0, input.shape[:-1])
@@ -65,7 +75,7 @@ class PointwiseConv(nn.Conv2d):
     def forward(self, input: Tensor) -> Tensor:
         """[B, in_channels, H, W] -> [B, out_channels, H', W'], in the input's memory format."""
         weight = self.weight
-        if self.padding != (0, 0) or not _suits_onednn(input, weight, -3):
+        if self.padding != (0, 0) or not _suits_onednn(input, weight, -3, self.bias):
             return self._conv_forward(input, weight, self.bias)
         cells = input[..., :: self.stride[0], :: self.stride[1]].movedim(-3, -1)
         rows = _Product.apply(cells.flatten(0, -2), weight.flatten(1), self.bias, self.few_shapes)
@@ -98,15 +108,25 @@ def is_mkl_slow() -> bool:
     return has_both and is_wide and info.exists() and "AuthenticAMD" in info.read_text()
 
 
-def _suits_onednn(x: Tensor, weight: Tensor, axis: int) -> bool:
+def _has_private_names() -> bool:
+    try:
+        attrgetter(*_PRIVATE)(torch)
+    except AttributeError:
+        return False
+    return True
+
+
+def _suits_onednn(x: Tensor, weight: Tensor, axis: int, bias: Tensor | None = None) -> bool:
     """Whether a product along an axis of `x` is large, in float32, and run eagerly on such a CPU.
 
-    Compilers, tracers, FLOP counters and `torch.func` must see the operator that they know.
+    Compilers, tracers, FLOP counters, `torch.func` and forward-mode derivatives must see the
+    operator that they know. oneDNN reads any bias as a dense vector.
     """
     return (
         not torch.compiler.is_compiling()
         and type(x) is Tensor
         and x.is_cpu
+        and not x.is_nested
         and is_mkl_slow()
         and not torch.jit.is_tracing()
         and type(weight) in (nn.Parameter, Tensor)
@@ -116,8 +136,11 @@ def _suits_onednn(x: Tensor, weight: Tensor, axis: int) -> bool:
         and x.shape[axis] == weight.shape[1]
         and bool(torch.backends.mkldnn.enabled)
         and not torch.is_autocast_enabled("cpu")
+        and _has_private_names()
         and not torch._C._len_torch_dispatch_stack()
         and not torch._C._are_functorch_transforms_active()
+        and (bias is None or (bias.stride() == (1,) and len(bias) == len(weight)))
+        and all(one is None or unpack_dual(one).tangent is None for one in (x, weight, bias))
     )
 
 
@@ -133,8 +156,13 @@ class _Product(torch.autograd.Function):
     @staticmethod
     def backward(ctx: Any, *grads: Tensor) -> tuple[Tensor | None, ...]:
         (x, weight), (grad,) = ctx.saved_tensors, grads
-        # A gradient that is differentiated again needs the usual operators.
-        is_plain = torch.is_grad_enabled() or torch._C._are_functorch_transforms_active()
+        # A gradient that is batched, or differentiated again, needs the usual operators.
+        is_plain = (
+            torch.is_grad_enabled()
+            or torch._C._are_functorch_transforms_active()
+            or torch._C._functorch.is_legacy_batchedtensor(grad)
+            or unpack_dual(grad).tangent is not None
+        )
         for_x = for_weight = None
         if weight is not None:
             for_x = grad @ weight if is_plain else _by_blocks(grad, weight.T)
@@ -144,6 +172,8 @@ class _Product(torch.autograd.Function):
 
 
 def _onednn(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
+    if not weight.T.is_contiguous():  # gaps in either order make it hundreds of times slower
+        weight = weight.contiguous()
     # The operator that torch.compile emits. The public way, `to_mkldnn`, copies every tensor.
     return torch.ops.mkldnn._linear_pointwise(x, weight, bias, "none", [], "")
 
@@ -172,6 +202,6 @@ def _by_blocks(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
 def _weight_gradient(grad: Tensor, x: Tensor) -> Tensor:
     """Return grad^T x. oneDNN copies its first factor to transpose it, so that is the narrower."""
     if grad.shape[1] > x.shape[1]:
-        return _weight_gradient(x, grad).T
+        return _weight_gradient(x, grad).T.contiguous()
     parts = (_onednn(a.T, b.T) for a, b in zip(_blocks(grad), _blocks(x), strict=True))
     return reduce(Tensor.add_, parts)
