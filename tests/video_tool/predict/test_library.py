@@ -71,6 +71,7 @@ def photo(frame, path, has_size, orientation=6):
     return Image.open(path)
 
 
+@pytest.mark.filterwarnings("ignore:.*EXIF orientation")
 @pytest.mark.parametrize("has_size", [True, False])
 def test_a_photo_is_turned_exactly_once(frames, tmp_path, has_size):
     with photo(frames[0], tmp_path / "photo.png", has_size) as opened:
@@ -80,6 +81,7 @@ def test_a_photo_is_turned_exactly_once(frames, tmp_path, has_size):
         assert clip_of(opened.resize((21, 27))).size == (21, 27)
 
 
+@pytest.mark.filterwarnings("ignore:.*EXIF orientation")
 @pytest.mark.parametrize("has_size", [True, False])
 @pytest.mark.parametrize("orientation", range(1, 9))
 def test_a_converted_photo_is_turned_as_pillow_does(frames, tmp_path, orientation, has_size):
@@ -88,6 +90,18 @@ def test_a_converted_photo_is_turned_as_pillow_does(frames, tmp_path, orientatio
             derived = opened.convert("RGB"), opened.crop((0, 0, 20, 60)), opened.resize((32, 32))
         for given in derived:
             assert np.array_equal(clip_of(given).array[0], ImageOps.exif_transpose(given))
+
+
+@pytest.mark.parametrize("orientation", [2, 3, 6, 8])
+def test_a_tag_that_may_be_stale_is_obeyed_with_a_warning(frames, tmp_path, orientation, recwarn):
+    with photo(frames[0], tmp_path / "a.png", False, orientation) as opened:
+        for sure in (opened, ImageOps.exif_transpose(opened)):
+            clip_of(sure)
+        assert not recwarn
+        turned = opened.rotate(180)
+    with pytest.warns(UserWarning, match="EXIF.*exif_transpose") as caught:
+        assert np.array_equal(clip_of(turned).array[0], ImageOps.exif_transpose(turned))
+    assert caught[0].filename == __file__
 
 
 def test_frames_of_other_kinds_are_refused(model, frames):
