@@ -11,6 +11,7 @@ import torch
 
 from losh.api.arrays import as_masks
 from losh.api.networks import config_of_network
+from losh.api.tokenizing import reader_of
 from losh.core.media.resizing import InputSize
 from losh.core.params import Params
 from losh.core.runtime.tagger import find_tagger
@@ -19,8 +20,6 @@ from losh.data.clips.dataset import FLOW_STRIDE, ClipRequest, LoadedClip
 from losh.data.clips.samples import fold_text
 from losh.errors import UserError
 from losh.inference.options import Options
-from losh.inference.text_cache import TextCache
-from losh.networks.losh.frozen_text import FrozenText
 from losh.networks.losh.losh import LoSh
 from losh.train.building import input_size
 from losh.train.step import TrainingBatch
@@ -65,12 +64,7 @@ class ClipSource:
         if split != "train":
             self._size = Options.of(params.evaluate).input_size(config_of_network(network))
         self._format = network.base.padded(network.base.input_format(training=True))
-        # Tokens, so that a loader's workers never run the network. SigLIP's tower is no part of it.
-        encoder = network.text_encoder
-        if isinstance(shared := encoder, FrozenText):  # `score` may move that tower to a GPU
-            encoder = FrozenText(shared.tower.weights)
-            encoder.known = shared.known
-        self._texts = TextCache(encoder, _CPU, isinstance(encoder, FrozenText), folds)
+        self._read, self._folds = reader_of(network.text_encoder), folds
 
     def _request(self, index: int) -> ClipRequest | int:
         """Add a seed from torch's generator, if the clip is to be augmented."""
@@ -94,7 +88,12 @@ class ClipSource:
             )
         if any(map(_lacks_short, clips)) and has_tagger():  # a loss may read them
             clips = [with_short_texts(clip) for clip in clips]
-        batch = TrainingBatch.of(make_batch(clips, _CPU, self._format), self._texts)
+        padded = make_batch(clips, _CPU, self._format)
+        long, short = (
+            self._read([*map(fold_text, texts)] if self._folds else texts)
+            for texts in (padded.long, padded.short)
+        )
+        batch = TrainingBatch(padded.clips, long, short, padded.targets, padded.flow)
         return batch._replace(short=None) if any(map(_lacks_short, clips)) else batch
 
 

@@ -55,6 +55,23 @@ class SentenceFeatures:
     """[D] where the encoder pools, else None."""
 
 
+@dataclass(frozen=True)
+class Tokenizer:
+    """A Hugging Face tokenizer, with the length and the padding of its encoder."""
+
+    encode: "PreTrainedTokenizerBase"
+    longest: int
+    pad_id: int
+
+    def __call__(self, sentences: Sequence[str]) -> tuple[Tensor, Tensor]:
+        """See `TextEncoder.tokenize`."""
+        encoded = self.encode(list(sentences), truncation=True, max_length=self.longest)
+        # Not the tokenizer's own padding, which may be on the left, or have no token.
+        rows = [torch.as_tensor(ids, dtype=torch.long) for ids in encoded["input_ids"]]
+        ids = pad_sequence(rows, batch_first=True, padding_value=self.pad_id)
+        return ids, pad_sequence([torch.ones_like(row) for row in rows], batch_first=True)
+
+
 class TextEncoder(nn.Module):
     """Compute features of a sentence's words, and with `pooled` of the sentence as a whole.
 
@@ -163,6 +180,10 @@ class TextEncoder(nn.Module):
 
         Both are on the CPU. Sentences are cut to the encoder's length (512 tokens for RoBERTa).
         """
+        return self.as_tokenizer()(sentences)
+
+    def as_tokenizer(self) -> Tokenizer:
+        """Return all that `tokenize` needs, without the network."""
         if self.tokenizer is None:
             raise ValueError("this text encoder was made without a tokenizer")
         config = self.model.config
@@ -172,11 +193,7 @@ class TextEncoder(nn.Module):
         positions = getattr(config, "max_position_embeddings", 512)  # T5's are relative
         positions -= 0 if unused is None else unused + 1
         longest = min(self.tokenizer.model_max_length, positions)
-        encoded = self.tokenizer(list(sentences), truncation=True, max_length=longest)
-        # Not the tokenizer's own padding, which may be on the left, or have no token.
-        rows = [torch.as_tensor(ids, dtype=torch.long) for ids in encoded["input_ids"]]
-        ids = pad_sequence(rows, batch_first=True, padding_value=config.pad_token_id or 0)
-        return ids, pad_sequence([torch.ones_like(row) for row in rows], batch_first=True)
+        return Tokenizer(self.tokenizer, longest, config.pad_token_id or 0)
 
     def reads_padding(self, sentence: str, device: torch.device | str = "cpu") -> bool:
         """Return True if a sentence's first words get other features in a batch with all of it."""
