@@ -1,5 +1,7 @@
 """A sentence is refused if its unread words could change the mask; strict mode refuses more."""
 
+from contextlib import suppress
+
 import pytest
 from fixtures.discs import NINE, Disc, ask
 
@@ -72,6 +74,76 @@ def test_words_that_cannot_change_the_mask_get_a_note(sentence, phrases, meant):
 def test_words_that_could_change_the_mask_are_refused(sentence, phrases):
     with pytest.raises(UserError, match="could change the mask"):
         ask(sentence, phrases)
+
+
+MEN = {"the man": {1: NINE[0], 2: NINE[2]}}
+
+
+@pytest.mark.parametrize(
+    ("sentence", "meant"),
+    [
+        ("the man on the left is smiling", 1),
+        ("the man on the right is sniffing the grass", 2),
+        ("man on right was eating", 2),
+        ("the man who is on the right is smiling", 2),
+        ("the man standing on the left side of the picture has a beard", 1),
+        ("the shiny man on the right is smiling", 2),
+        ("the man on the left wearing a hat", 1),
+        ("the man is on the right holding flowers", 2),
+        ("the man on the left wearing a red hat", 1),
+        ("the man at the top right smiling", 2),
+        ("the man on the left is looking to the right", 1),
+        ("the man on the right kicks a ball to the left", 2),
+        ("the man on the left smiles", 1),
+        ("the man on the right dressed in black", 2),
+        ("the man on the right in a hat", 2),
+        ("the man on the left behind the fence", 1),
+        ("the man in the right half is smiling", 2),
+    ],
+)
+def test_a_place_counts_although_unknown_words_follow_it(sentence, meant):
+    chosen, notes = ask(sentence, MEN)
+    assert chosen == [meant] and any("no choice" in note for note in notes)
+    crowd = {"the man": MEN["the man"] | {3: Disc(100, 66, 20), 4: Disc(250, 58, 20)}}
+    with pytest.raises(UserError, match="could change the mask"):
+        ask(sentence, crowd)
+
+
+@pytest.mark.parametrize(
+    "sentence",
+    [
+        "the man on the left of the car is smiling",
+        "the man on the left side of the road is smiling",
+        "the man on the left bank is smiling",
+        "the man on the left diving board",
+        "the man on the left landing",
+        "the man on the left steps",
+        "the man not on the left is smiling",
+        "the man with a dog that is on the left is smiling",
+        "man holding cup on the left wearing a hat",
+        "the man on the left seen from behind",
+        "the man on the left is not smiling",
+        "the man on the left not wearing a hat",
+        "the man who is not on the left wearing a hat",
+        "no man on the left is smiling",
+        "the man holding a cup on the left is smiling",
+        "the man pointing to the left is smiling",
+        "the man is kicking the ball on the left",
+        "the man that the man on the left is watching",
+        "the man that the one on the left is watching",
+        "the man whose left is injured",
+    ],
+)
+def test_a_place_that_may_not_be_the_subjects_gives_no_mask(sentence):
+    with suppress(UserError):
+        assert ask(sentence, MEN)[0] == []
+
+
+@pytest.mark.parametrize("clothes", ["in red top holding a cup", "in dark is smiling"])
+def test_clothes_before_unknown_words_do_not_count_as_geometry(clothes):
+    men = {1: NINE[2], 2: NINE[6]}
+    with pytest.raises(UserError, match="could change the mask"):
+        ask(f"the man {clothes}", {"the man": men, "the red man": men})
 
 
 def test_pieces_of_what_was_taught_as_one_object_count_as_several():

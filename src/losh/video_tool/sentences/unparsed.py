@@ -1,18 +1,29 @@
 """Keep a partly understood sentence from giving a wrong answer without a note (ours).
 
 The grammar reads word by word, so "that stop moving" would leave "moving". Here such a clause is
-dropped whole, and wordings that say more than their rule computes are reported.
+dropped whole, but for a place before its verb. Wordings
+that say more than their rule computes are reported.
 """
 
 import re
 from collections.abc import Collection
 from dataclasses import replace
 
+from losh.short_text import words as lists
+from losh.short_text.colours import COLOURS
 from losh.short_text.negation import EXCEPT
-from losh.short_text.words import any_of
+from losh.short_text.words import Word, any_of, listed, word_set
 from losh.video_tool.sentences.grammar import Reading, reading_of
 from losh.video_tool.sentences.meaning import UNRESTRICTED, Sentence
 from losh.video_tool.sentences.tokens import ADJECTIVES, SIDE, plain_text
+from losh.video_tool.words.noun_phrases import (
+    CLOTHES,
+    NAMING,
+    PAST,
+    TAKES_OBJECT,
+    head_noun,
+    singular,
+)
 
 # The patterns read plain tokens, each followed by a space. "?" stands for an unread one.
 _OPENS = re.compile(rf"(?:,|and|but|that|which|who|whose|with|without|while|{EXCEPT}) ")
@@ -28,6 +39,25 @@ _EMPHASIS = re.compile(
 _PLACE = (
     r"(?:(?:in|on|at|to) the (?!same|start|end|beginning|-?1th frame)|most |near |above |below )"
 )
+_ENDS_PLACE = re.compile(
+    rf"(?:in|on|at|to|from) (?:\S+ )*(?:{SIDE}|side|edge|corner|half|3th|quarter|row|column|front"
+    rf"|back|foreground|background|{any_of(lists.PICTURE)}) $"
+)
+_MAIN_VERBS = word_set("is are was were has have had does do did will can")
+_NEGATIONS = word_set("not no never non neither nor without hardly barely")
+_CLOTHING = re.compile(
+    rf"in {any_of(ADJECTIVES)}|(?!(?:the|in|on|at|to|from|very|far|most|{SIDE}) )\S+ top"
+)
+"""The grammar takes "in dark" for a brightness, and "in a red top" for a place."""
+_RELATION = re.compile(
+    rf"(?:behind|in front of) |(?:in|on) an? |in (?:the )?(?:{any_of(COLOURS | CLOTHES)})s? "
+)
+"""Not "in the boat": the place before it may be the boat's left."""
+_SITES = NAMING | word_set(
+    "landing crossing opening clearing drawing siding swings slides stands steps leaves skis lifts "
+    "floats sails rolls rocks rows docks parks points circles crosses exits lands bends passes"
+)
+"""They look like verbs, but "on the left steps" is not "on the left"."""
 _OPPOSITES = "large and most small|small and most large|left and most right|top and most bottom"
 _MOVES = r"(?:mov|go|went|travel|drift|swim|walk|run)\w*"
 _ADJECTIVE = any_of(ADJECTIVES)
@@ -109,7 +139,8 @@ def parse_whole_clauses(
         if (is_broken or _computed(rest) != _computed(kept)) and rest.sentence.phrases[
             0
         ].kind == whole.sentence.phrases[0].kind:
-            kept, dropped = rest, dropped.union(clause)
+            dropped = dropped.union(_after_place(whole, clause, unknown))
+            kept = reading_of(*given, dropped)
     indices = [i for i in range(len(whole.tokens)) if i not in dropped]
     unread = dropped.union(indices[i] for i in kept.skipped if i < len(indices))
     ambiguities = _ambiguities(kept)
@@ -141,6 +172,54 @@ def _partly_read(reading: Reading, unknown: frozenset[int]) -> list[range]:
     # A joint before the next subject stays.
     clauses_only = (one[:-1] if words[one[-1]] in ("and", "or") else one for one in clauses)
     return [one for one in clauses_only if reading.steps[one.start] and harmful.intersection(one)]
+
+
+def _after_place(reading: Reading, clause: range, unknown: frozenset[int]) -> range:
+    """Return "is smiling" of "on the left is smiling", or else the whole clause.
+
+    What precedes a verb is complete, if all of it was read, is said of the subject, and is not
+    denied.
+    """
+    words = [token.plain.lower() for token in reading.tokens]
+    name = head_noun(reading.sentence.phrases[0].kind)
+    noun = next((i for i, x in enumerate(reading.tokens) if singular(x.typed) == name), 0)
+    for i in range(1, clause.stop):
+        last = words[i - 1]
+        # An article that no rule takes begins another object: "that the one on the left is ...".
+        is_other = last in lists.DETERMINERS and {i - 1, i} <= reading.steps.keys()
+        if last in _NEGATIONS or (
+            i > noun + 1 and (i - 1 in unknown or is_other or last == "whose")
+        ):
+            break
+        if i > 1 and _CLOTHING.fullmatch(f"{words[i - 2]} {last}"):
+            break
+        if i <= clause.start or i not in reading.steps:
+            continue
+        is_main_verb = words[i] in _MAIN_VERBS and last not in lists.FUNCTION_WORDS
+        follows_place = _ENDS_PLACE.search(plain_text(reading.tokens[clause.start : i]))
+        if is_main_verb or (follows_place and _describes(words[i:])):
+            return range(i, clause.stop)
+    return clause
+
+
+def _describes(words: list[str]) -> bool:
+    """Whether the words after a place say more of the subject, unlike "on the left bank"."""
+    word, after, *_ = *words, ""
+    if _RELATION.match(" ".join([*words, ""])) or word in lists.WEARING:
+        return True
+    if word in ("seen", "viewed") or (word, after) == ("looking", "from"):  # the sides may swap
+        return False
+    if after in lists.DETERMINERS and word.endswith(("s", "ing")):
+        return word not in lists.FUNCTION_WORDS
+    if word in _SITES:
+        return False
+    if lists.is_participle(Word(word, word, "")):
+        is_whole = not after or after in lists.FUNCTION_WORDS | lists.DIRECTIONS | {","}
+        takes_object = word in TAKES_OBJECT or word.removesuffix("ing") in lists.HANDLING
+        return is_whole or takes_object or lists.is_manner(after)
+    if word in PAST or re.fullmatch(r"\w{2,}[^e]ed(?<!bed)", word):
+        return after in lists.PREPOSITIONS - {"of"}
+    return word.endswith("s") and listed(word, lists.VERBS | lists.ACTIONS)
 
 
 def _ambiguities(reading: Reading) -> list[str]:
