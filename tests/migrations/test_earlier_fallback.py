@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from losh.video_tool.trained_head.requests import Vocabulary
 from losh.video_tool.trained_head.subjects import Baseline, Subject
 from losh.video_tool.trained_head.validation import Validation, _Score
 
@@ -31,3 +32,24 @@ def test_scores_without_clips_count_for_each_compared_clip(compared, videos):
     scores = [_Score("boat", "the boat", ("d", v), 1.0, SimpleNamespace(areas=[9])) for v in "ab"]
     found = Validation._evidence(SimpleNamespace(kinds=kinds, baselines=baselines), "boat", scores)
     assert found.untrained == {("d", video): 0.5 for video in videos}
+
+
+@pytest.mark.parametrize("whole", [[], None], ids=["phrases", "format 5"])
+@pytest.mark.parametrize(
+    ("name", "phrase", "sentence"),
+    [
+        ("wet road", "the wet road", "the wet road"),
+        ("wet road", "the wet road", "wet roads on the left"),
+        ("dry road", "the dry road", "a dry road"),
+        ("wet", "the black lane wet", "the wet black lane"),
+        ("orange", "the plain circle orange", "small orange plain circle"),
+    ],
+)
+def test_a_subject_with_an_adjective_in_its_name_still_answers(name, phrase, sentence, whole):
+    names = {x: f"the {x}" for x in ("wet road", "dry road", "circle")} | {name: phrase}
+    known = Vocabulary(
+        {x: Subject([(long, long)], 9, 0.9, 0.1, True, whole=whole) for x, long in names.items()}
+    )
+    assert known.subjects_of(sentence) == [name]
+    request = known.request(sentence, [name])
+    assert request.query.shown == ((phrase, phrase),) and not request.ignored

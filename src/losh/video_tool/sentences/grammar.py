@@ -33,6 +33,7 @@ from losh.video_tool.sentences.meaning import (
     State,
 )
 from losh.video_tool.sentences.tokens import ADJECTIVES, SIDE, Token, plain_text, tokens_of
+from losh.video_tool.words.adjectives import STAND_IN
 from losh.video_tool.words.noun_phrases import (
     NAMING,
     PORTIONS,
@@ -407,7 +408,7 @@ class _Reader:
             return
         words = [token.plain if token.plain.isdigit() else token.typed for token in run]
         if not draft.has_noun and not self.sees("ones? "):
-            words = self._name(draft, words, [token.is_name for token in run])
+            words = self._name(draft, words, run)
         elif draft.kind and singular(words[-1]) == draft.kind:  # "the cell in the cell"
             self.doubt(start, "for the subject itself")
         # "The ant walks left": only its place between noun and direction makes this a verb.
@@ -420,21 +421,20 @@ class _Reader:
             self.doubt(self.at - len(run[-1].plain) - 1, 'for "moving"', is_usual=True)
             draft.add(MOVING, is_open=True)
 
-    def _name(self, draft: Draft, words: list[str], are_names: list[bool]) -> list[str]:
+    def _name(self, draft: Draft, words: list[str], run: list[Token]) -> list[str]:
         """Take the kind from a run of words, and return the others."""
         places = [i for i, word in enumerate(words) if not word.isdigit()]
         # The tagger may not take a name for a noun, so it sees one in its place.
-        shown = [
-            word if not is_name else "widget" if singular(word) == word else "widgets"
-            for word, is_name in zip(words, are_names, strict=True)
-        ]
+        shown = [STAND_IN if x.is_adjective else word for word, x in zip(words, run, strict=True)]
+        for i in (i for i, token in enumerate(run) if token.is_name):
+            shown[i] = "widget" if singular(words[i]) == words[i] else "widgets"
         is_headed = bool(self.sees(f"{any_of(lists.DIRECTIONS)} |along |past "))
         thing, end = _name_in(_up_to_noun([shown[i] for i in places], is_headed))
         if not (nouns := places[: end - 1][-len(thing.split()) :] if thing else []):
             return words
         first, last = nouns[0], nouns[-1] + 1
         number = [word for word in words[last : last + 1] if word.isdigit()]
-        noun = singular(words[last - 1]) if are_names[last - 1] else thing.split()[-1]
+        noun = singular(words[last - 1]) if run[last - 1].is_name else thing.split()[-1]
         name = [*words[first : last - 1], noun, *number]
         is_plural = singular(words[last - 1]) != words[last - 1]
         pick = draft.picks[-1]

@@ -11,6 +11,7 @@ from losh.short_text import words as lists
 from losh.short_text.colours import COLOURS
 from losh.short_text.openings import opening
 from losh.short_text.words import any_of, word_set
+from losh.video_tool.words.adjectives import adjectives_in
 from losh.video_tool.words.noun_phrases import COUNTS, singular, tagged
 
 ADJECTIVES = {
@@ -124,6 +125,8 @@ class Token(NamedTuple):
     typed: str
     is_name: bool = False
     """Whether it is a word of a trained subject's name."""
+    is_adjective: bool = False
+    """Whether it describes a later noun, although it could be one."""
 
 
 def tokens_of(sentence: str, own: Collection[str] = (), names: Collection[str] = ()) -> list[Token]:
@@ -144,11 +147,14 @@ def tokens_of(sentence: str, own: Collection[str] = (), names: Collection[str] =
     while 0 < first < start and words[first - 1].lower in {"of", "the", "at", "to", "out"}:
         first -= 1
     typed: list[str] = []
+    adjectives, places = [words[i] for i in adjectives_in(words)], set[int]()
     for one in (*words[start:], *words[first:start]):
         typed += [","] * (first < start and one is words[first])
+        if any(one is adjective for adjective in adjectives):
+            places.add(len(typed))
         typed += [*_split(one.lower), *[","] * one.text.endswith((",", ";"))]
     tokens: list[Token] = []
-    for word, after in zip(typed, [*typed, ""][1:], strict=True):
+    for place, (word, after) in enumerate(zip(typed, [*typed, ""][1:], strict=True)):
         before = tokens[-1].plain if tokens else ""
         plain = _PLAIN.get(word) or re.sub(r"^#?(\d+)(?:(st|nd|rd|th)|)$", _number, word)
         if word == "lower" and after not in ("than", "of", "down"):
@@ -162,7 +168,8 @@ def tokens_of(sentence: str, own: Collection[str] = (), names: Collection[str] =
             plain = word.upper() if is_shade else plain
         if re.fullmatch(r"[2-9]0 ([1-9](th)?)", f"{before} {plain}"):  # "twenty first"
             plain, word = before[0] + plain, f"{tokens.pop().typed} {word}"
-        tokens += [Token(part, word * (i == 0)) for i, part in enumerate(plain.split())]
+        parts = enumerate(plain.split())
+        tokens += [Token(x, word * (i == 0), is_adjective=place in places) for i, x in parts]
     return _with_articles(_with_landmark(_with_names(tokens, names)))
 
 

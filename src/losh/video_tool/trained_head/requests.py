@@ -14,9 +14,10 @@ from losh.video_tool.trained_head.words import (
     Description,
     describe,
     described,
-    kind_of,
+    kind_of_name,
     kinds_meant,
     kinds_named,
+    names_in,
     phrases_for,
     unseen,
 )
@@ -80,7 +81,7 @@ class Vocabulary:
 
     def __init__(self, subjects: Mapping[str, Subject]) -> None:
         self.subjects = subjects
-        self.kinds = {name: kind_of(f"the {name}") or name for name in subjects}
+        self.kinds = {name: kind_of_name(name) for name in subjects}
         self.kinds |= {name: name for name, one in subjects.items() if one.whole is not None}
         self.taught = {
             name: [describe(long, self.kinds[name]) for long, _ in one.sentences]
@@ -107,12 +108,11 @@ class Vocabulary:
             return taught
         own = (f"{self.kinds[n]} {' '.join(one.words)}" for n in names for one in self.taught[n])
         appearance = APPEARANCE_WORDS & {*" ".join(own).split()}
-        first = self._of_reading(parse_whole_clauses(sentence, appearance, self._known), names)
+        nouns = names_in(sentence, self._known)
+        first = self._of_reading(parse_whole_clauses(sentence, appearance, nouns), names)
         if not (unseen := {*first.unknown} - BASIC_COLOURS):  # the chooser judges colours
             return first
-        rest = self._of_reading(
-            parse_whole_clauses(sentence, appearance, self._known, unseen), names
-        )
+        rest = self._of_reading(parse_whole_clauses(sentence, appearance, nouns, unseen), names)
         return replace(rest, unknown=first.unknown)
 
     def _of_reading(self, read: Sentence, names: Sequence[str]) -> Request:

@@ -14,7 +14,8 @@ from losh.short_text.colours import COLOURS
 from losh.video_tool.sentences.grammar import REGIONS, parse
 from losh.video_tool.sentences.meaning import Phrase
 from losh.video_tool.sentences.tokens import APPEARANCE_WORDS
-from losh.video_tool.words.noun_phrases import SINGULARS, head_noun, singular, target_nouns
+from losh.video_tool.words.adjectives import adjectives_in
+from losh.video_tool.words.noun_phrases import SINGULARS, head_noun, singular, tagged, target_nouns
 
 Embed = Callable[[str], np.ndarray]
 """Returns a text's unit vector."""
@@ -59,6 +60,11 @@ def kind_of(sentence: str, names: Collection[str] = ()) -> str:
     """Return "surgical tool" of "the surgical tools on the left", and "" of "the ripe one"."""
     kinds = dict.fromkeys(one.kind for one in parse(sentence, APPEARANCE_WORDS, names).phrases)
     return " and ".join(filter(None, kinds))
+
+
+def kind_of_name(name: str) -> str:
+    """Return a subject's name in the singular. It keeps its adjectives: "wet road"."""
+    return kind_of(f"the {name}", [name] if adjectives_in(tagged(name)) else ()) or name
 
 
 def describe(sentence: str, kind: str | None = None) -> Description:
@@ -146,15 +152,30 @@ def _is_a(name: str, kind: str) -> bool:
     return any(f" {one}".endswith(f" {kind}") for one in (name, re.sub(r" \d.*", "", name)))
 
 
+def names_in(sentence: str, known: Mapping[str, Collection[str]]) -> set[str]:
+    """Return the trained kinds whose words a sentence may use as a name.
+
+    "Orange" is none in "the orange plain circle", unless training has called an orange a circle.
+    """
+    phrases = parse(sentence, APPEARANCE_WORDS).phrases
+    return {*known} - {
+        word
+        for one in phrases
+        for word in COLOURS.intersection(one.words, known)
+        if one.kind in known and head_noun(one.kind) not in _single(known[word])
+    }
+
+
 def kinds_meant(sentence: str, known: Mapping[str, Collection[str]]) -> list[str]:
     """Return the trained kinds that a sentence names; none if it also names another.
 
     Args:
         known: kind -> all own words of its training sentences.
     """
-    if (whole := kind_of(sentence, known)) in known:
+    names = names_in(sentence, known)
+    if (whole := kind_of(sentence, names)) in known:
         return [whole]
-    found = [kinds_named(one, known) for one in parse(sentence, APPEARANCE_WORDS, known).phrases]
+    found = [kinds_named(one, known) for one in parse(sentence, APPEARANCE_WORDS, names).phrases]
     if found == [[]] and whole:  # files up to release 0.5.0 have the names of `target_nouns`
         return [name for name in [" and ".join(target_nouns(sentence))] if name in known]
     return [*dict.fromkeys(kind for kinds in found for kind in kinds)] * all(found)
