@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
+from losh.migrations.subjects import named_by_nouns, nameless_region
 from losh.short_text.colours import COLOURS
 from losh.video_tool.sentences.grammar import REGIONS, parse
 from losh.video_tool.sentences.meaning import Phrase
@@ -176,8 +177,8 @@ def kinds_meant(sentence: str, known: Mapping[str, Collection[str]]) -> list[str
     if (whole := kind_of(sentence, names)) in known:
         return [whole]
     found = [kinds_named(one, known) for one in parse(sentence, APPEARANCE_WORDS, names).phrases]
-    if found == [[]] and whole:  # files up to release 0.5.0 have the names of `target_nouns`
-        return [name for name in [" and ".join(target_nouns(sentence))] if name in known]
+    if found == [[]] and whole:
+        return named_by_nouns(target_nouns(sentence), known)
     return [*dict.fromkeys(kind for kinds in found for kind in kinds)] * all(found)
 
 
@@ -187,9 +188,8 @@ def kinds_named(phrase: Phrase, known: Mapping[str, Collection[str]]) -> list[st
     "The suction tube" names no "tube" unless training has said "suction" of one. A participle makes
     no other kind: "the dividing cell" is a cell.
     """
-    # Up to release 0.6.0, training on "the leftmost part" gave a nameless subject.
-    if (name := phrase.kind) in REGIONS and name not in known and NAMELESS in known:
-        return [NAMELESS]
+    if earlier := nameless_region(name := phrase.kind, REGIONS, known):
+        return earlier
     if not name:
         own = _single([*phrase.words, *phrase.denied]) - APPEARANCE_WORDS
         fitting = [kind for kind, words in known.items() if _single(phrase.words) & _single(words)]
