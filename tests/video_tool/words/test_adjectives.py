@@ -46,7 +46,7 @@ def test_the_grammar_and_the_scores_name_one_subject(sentence, kind, words):
 
 def test_a_plain_is_a_subject():
     assert subject_name("the plain") == "plain"
-    assert subject_name("the grassy plain") == "grassy plain"
+    assert subject_name("the grassy plain") == "plain"
     assert ask("the plain", {"the plain": {1: NINE[0]}})[0] == [1]
 
 

@@ -33,7 +33,6 @@ from losh.video_tool.sentences.meaning import (
     State,
 )
 from losh.video_tool.sentences.tokens import ADJECTIVES, SIDE, Token, plain_text, tokens_of
-from losh.video_tool.words.adjectives import STAND_IN
 from losh.video_tool.words.noun_phrases import (
     NAMING,
     PORTIONS,
@@ -424,8 +423,8 @@ class _Reader:
     def _name(self, draft: Draft, words: list[str], run: list[Token]) -> list[str]:
         """Take the kind from a run of words, and return the others."""
         places = [i for i, word in enumerate(words) if not word.isdigit()]
-        # The tagger may not take a name for a noun, so it sees one in its place.
-        shown = [STAND_IN if x.is_adjective else word for word, x in zip(words, run, strict=True)]
+        # The tagger may not take a name for a noun, nor an adjective for one, so it sees others.
+        shown = ["plain" if x.is_adjective else word for word, x in zip(words, run, strict=True)]
         for i in (i for i, token in enumerate(run) if token.is_name):
             shown[i] = "widget" if singular(words[i]) == words[i] else "widgets"
         is_headed = bool(self.sees(f"{any_of(lists.DIRECTIONS)} |along |past "))

@@ -12,8 +12,6 @@ from losh.short_text.tags import END
 from losh.short_text.words import Word, listed, word_set
 from losh.video_tool.words.noun_phrases import ADJECTIVES, singular, tagged
 
-STAND_IN = "plain"
-"""A word that `tagged` takes for an adjective anywhere."""
 _QUALITIES = word_set(
     # Surfaces and weather.
     "wet dry damp moist humid soggy icy snowy frosty frozen rainy foggy misty hazy cloudy sunny "
@@ -82,11 +80,11 @@ def adjectives_in(words: Sequence[Word]) -> set[int]:
     return found
 
 
-def with_stand_ins(sentence: str) -> str:
-    """Return a sentence with `STAND_IN` for each of its `adjectives_in`."""
+def without_adjectives(sentence: str) -> str:
+    """Return a sentence without its `adjectives_in`."""
     if not (found := adjectives_in(words := tagged(sentence))):
         return sentence
-    return " ".join(STAND_IN if i in found else x.text for i, x in enumerate(words) if x.text)
+    return " ".join(x.text for i, x in enumerate(words) if x.text and i not in found)
 
 
 def _is_quality(word: Word) -> bool:

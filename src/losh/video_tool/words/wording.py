@@ -12,7 +12,7 @@ from losh.short_text.colours import BASIC_COLOURS, COMMON_COLOURS
 from losh.short_text.negation import is_negated, negations, written_out
 from losh.short_text.sides import GOING, MANNER, Role, only_sides, sides_of
 from losh.short_text.words import any_of
-from losh.video_tool.words.adjectives import with_stand_ins
+from losh.video_tool.words.adjectives import without_adjectives
 from losh.video_tool.words.noun_phrases import subject_of, target_nouns
 from losh.video_tool.words.scope import is_of_subject, may_be_carried
 
@@ -54,7 +54,8 @@ RECOLOURED_WORDS = 16
 
 def subject_name(sentence: str) -> str:
     """Return "surgical tool" of "the surgical tools on the left"."""
-    return " and ".join(target_nouns(with_stand_ins(sentence))) or subject_of(sentence)
+    bare = without_adjectives(sentence)
+    return " and ".join(target_nouns(bare)) or subject_of(bare)
 
 
 def recoloured(expression: str) -> list[str]:
