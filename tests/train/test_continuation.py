@@ -7,6 +7,7 @@ from functools import partial
 
 import pytest
 import torch
+from fixtures.brief_training import run
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.launched_training import stopped_at
 from fixtures.tiny_training import tiny_params
@@ -14,25 +15,13 @@ from fixtures.tiny_training import tiny_params
 from losh.core.reuse import cache_key
 from losh.core.reuse.ast_digest import code_digest
 from losh.errors import UserError
-from losh.train import building, optimizers, trainer, training
+from losh.train import building, optimizers, trainer
 from losh.train.clip_training import ClipTraining
 from losh.train.saved_runs import Run, recently_stopped
-from losh.train.trainer import Trainer
 
 pytestmark = pytest.mark.integration
 
-BRIEF = {"epochs": 3, "steps_per_epoch": 1, "batch_size": 1, "warmup_steps": 0, "milestones": [2]}
 LOSS = "src/losh/train/criterion.py"
-
-
-def run(out, data, **changes):
-    """Train; return the summary and the steps that were computed."""
-    values = BRIEF | {"validation_fraction": 0.0} | changes
-    params = tiny_params(mttr__dropout=0.1, **{f"train__{k}": v for k, v in values.items()})
-    step, steps = Trainer._step, []
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Trainer, "_step", lambda t, x: steps.append(t._global_step + 1) or step(t, x))
-        return training.train(params, out / "model", out / "metrics", data, out / "scratch"), steps
 
 
 def outputs(out):

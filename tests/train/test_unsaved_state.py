@@ -10,12 +10,12 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 import torch
+from fixtures.brief_training import run
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.frozen_encoders import save_frozen_encoders
 from fixtures.launched_training import stopped_at
 from fixtures.tiny_training import BASES, tiny_params
 from omegaconf import OmegaConf
-from test_continuation import run
 from torch import nn
 
 from losh.core.runtime.tensor_files import load_tensors

@@ -8,8 +8,9 @@ from pathlib import Path
 import numpy as np
 import yaml
 from fixtures import fork_server
+from fixtures.project_commands import environment
 from fixtures.tiny_training import TINY_SHAPES, tiny_raw
-from project import clone, environment
+from project import clone
 from safetensors.numpy import save
 
 from losh.core.runtime.hashes import folder_files, sha256_of

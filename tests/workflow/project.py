@@ -3,28 +3,17 @@
 import os
 import shutil
 import subprocess
-import sys
 from contextlib import chdir
 from pathlib import Path
 from unittest.mock import patch
 
 import yaml
 from dvc.repo import Repo
-from fixtures import fork_server
+from fixtures.project_commands import environment
 from fixtures.repository import ROOT, WHOLE_PARAMS, git
 
 HALF_WRITTEN = "*.pyc.*"
 """Bytecode that another test process is about to rename, so that a copy would miss it."""
-
-
-def environment(forked: bool = False) -> dict[str, str]:
-    """Return what a command of a project needs: these tests' Python before others.
-
-    With `forked`, `dvc`, `losh` and the stages start from `fork_server`.
-    """
-    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
-    variables = os.environ | {"DVC_NO_ANALYTICS": "1", "PATH": path}
-    return variables | fork_server.variables(path) if forked else variables
 
 
 class Project:

@@ -15,10 +15,10 @@ import pytest
 import torch
 import yaml
 from fixtures import dataset_fixtures
+from fixtures.project_commands import call, environment
 from fixtures.tiny_training import BASES, MODEL, SHARED, changed
 from PIL import Image
-from project import clone, environment
-from test_whole_pipeline import call
+from project import clone
 
 DAVIS = SHARED / "refer_davis17_mini/DAVIS"
 RAFT = SHARED / "weights/raft_small_real.safetensors"

@@ -3,8 +3,8 @@
 import sys
 
 import pytest
+from fixtures.project_commands import call
 from project import clone
-from test_whole_pipeline import call
 
 from losh.experiments.references import references
 

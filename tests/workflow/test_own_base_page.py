@@ -5,10 +5,10 @@ import re
 import pytest
 import torch
 import yaml
+from fixtures.manual_pages import commands, install, type_in
 from fixtures.tiny_training import ROOT, TINY_SHAPES, changed
 from project import clone
 from safetensors.torch import load_file
-from test_readme import commands, install, type_in
 
 pytestmark = pytest.mark.integration
 

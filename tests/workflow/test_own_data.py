@@ -5,9 +5,10 @@ import re
 
 import pytest
 import yaml
+from fixtures.project_commands import call
 from fixtures.repository import WHOLE_PARAMS
 from fixtures.tiny_training import ROOT, tiny_raw
-from test_whole_pipeline import call, clone
+from project import clone
 
 PAGE = (ROOT / "docs/reference/own_data.md").read_text(encoding="utf-8")
 SIZES = "--frames 8 --height 64 --width 80"

@@ -3,19 +3,23 @@
 import json
 import re
 import runpy
-import shutil
-import subprocess
-import sys
-import textwrap
 from pathlib import Path
 
 import pytest
 import yaml
+from fixtures.manual_pages import (
+    ON_OWN_CLIPS,
+    README,
+    blocks,
+    commands,
+    install,
+    type_in,
+)
+from fixtures.project_commands import call
 from fixtures.real_weights import DEFAULT, needing
 from fixtures.repository import default_params
 from fixtures.tiny_training import ROOT, changed
-from project import clone, environment
-from test_whole_pipeline import call
+from project import clone
 
 import losh
 from losh.core.configuration import check_params
@@ -23,19 +27,12 @@ from losh.core.dotted import flat
 from losh.experiments.ablation.rows import row_of
 from losh.networks.pretrained.weights import find_weights
 
-README = (ROOT / "README.md").read_text(encoding="utf-8")
 EXPERIMENTS = (ROOT / "docs/experiments.md").read_text(encoding="utf-8")
 CHEAP_FORMS = EXPERIMENTS.split("### The cheap forms")[1].split("\n#")[0]
-BLOCK = re.compile(r"^```\w*\n((?:.*\n)*?)```$|((?:^    .*\n(?:\n(?=    ))?)+)", re.MULTILINE)
-TYPED = re.compile(r"(?:[A-Z_]+=\S+ )*(?:git|cd|make|dvc|losh|python|pip|source) \S")
-DONE = re.compile(r"git clone |cd |pip install ")
-"""The test makes the clone and gives it an environment."""
 STOPS = "losh recipe losh_a2d_sentences && dvc repro"
 """Ends with the list of files that only a person can fetch."""
 PRETRAINED = re.compile(r"losh_sam2|people\.mp4")
 """Marks the commands that need the hub; they have their own test."""
-ON_OWN_CLIPS = re.compile(r'losh ablation |"My clips"')
-"""Marks those that test_your_data.py runs."""
 SAYS = {
     "make run": "95 % interval",
     "make test": "pytest tests",
@@ -45,36 +42,6 @@ SAYS = {
     STOPS: "a2d_annotation_with_instances.zip",
 }
 """A part of a command -> a part of its output."""
-SHORTENED = {
-    # The suite need not run inside itself, and the clone has neither tests nor pages.
-    r"^make (test|lint|docs)": rf"make --dry-run -C '{ROOT}' \1",
-    # Or check would download from torchvision and ptlflow.
-    r"(losh recipe losh_a2d_sentences) &&": (
-        r"\1 && sed -i 's/: torchvision/: null/; s/consistency: [0-9.]\\+/consistency: 0/' "
-        "params.yaml &&"
-    ),
-    # Other recipes fetch gigabytes and train for hours.
-    r"(losh recipe (?!losh_a2d_sentences )\S+ && dvc repro)": r"\1 --dry --single-item check",
-}
-
-
-def blocks(text: str) -> list[list[str]]:
-    """Return the lines of a page's fenced and indented blocks; continued lines are joined."""
-    found = [fenced or indented for fenced, indented in BLOCK.findall(text)]
-    return [re.sub(r"\\\n *", "", textwrap.dedent(block)).splitlines() for block in found]
-
-
-def commands(text: str) -> list[str]:
-    """Return what the blocks tell a person to type, without comments; Python as one command."""
-    typed = []
-    for block in blocks(text):
-        lines = [re.sub(r"(^| +)# .*", "", line) for line in block]
-        lines = [line for line in lines if line]
-        if any(re.match(r"import |from \S+ import ", line) for line in lines):
-            typed.append("python <<'end'\n" + "\n".join(lines) + "\nend")
-        elif any(map(TYPED.match, lines)):
-            typed += [line for line in lines if not DONE.match(line)]
-    return typed
 
 
 def test_commands_are_found_in_every_kind_of_block():
@@ -123,40 +90,6 @@ def origin(tmp_path: Path) -> Path:
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
     call(root, "git", "commit", "-qam", "small")
     return root
-
-
-def install(root: Path) -> None:
-    """Give a clone this environment, as `make install` would leave it, without installing."""
-    here, there = Path(sys.prefix), root / ".venv"
-    there.mkdir()
-    for name in ("bin", "lib"):
-        (there / name).symlink_to(here / name)
-    shutil.copy(here / "pyvenv.cfg", there)
-    (there / ".installed").touch()
-
-
-def type_in(
-    root: Path, command: str, fails: bool = False, forked: bool = False, whole: bool = False
-) -> str:
-    """Run a command of a page, and return its output; `whole` leaves out SHORTENED."""
-    variables = environment(forked) | {"PYTHONPATH": str(root / "src"), "TQDM_MININTERVAL": "60"}
-    for role in ("AUTHOR", "COMMITTER"):
-        variables |= {f"GIT_{role}_NAME": "t", f"GIT_{role}_EMAIL": "t@example.invalid"}
-    if command == "make run":
-        del variables["LOSH_PROCESSES"], variables["LOSH_WORKERS"]  # as many as a user gets
-    for pattern, shorter in () if whole else SHORTENED.items():
-        command = re.sub(pattern, shorter, command)
-    done = subprocess.run(
-        ["bash", "-c", command if forked else f"source .venv/bin/activate\n{command}"],
-        cwd=root,
-        env=variables,
-        capture_output=True,
-        text=True,
-    )
-    output = done.stdout + done.stderr
-    assert (done.returncode != 0) == fails, f"{command}\n{output[-4000:]}"
-    assert "Traceback" not in output, f"{command}\n{output[-4000:]}"
-    return output
 
 
 @pytest.mark.slow

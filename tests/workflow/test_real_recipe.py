@@ -10,9 +10,10 @@ import pytest
 import torch
 import yaml
 from fixtures.own_folder_fixture import make_squares
+from fixtures.project_commands import call
 from fixtures.real_weights import needing
 from fixtures.tiny_training import SHARED
-from test_whole_pipeline import call, clone
+from project import clone
 
 from losh.core.configuration import load_params
 from losh.core.media.resizing import InputSize

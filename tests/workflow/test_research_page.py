@@ -10,12 +10,12 @@ import pytest
 import torch
 import yaml
 from fixtures import fork_server
+from fixtures.manual_pages import commands, install, type_in
 from fixtures.repository import default_params
 from fixtures.tiny_training import ROOT, changed
 from project import clone
 from safetensors.numpy import load_file
 from tensorboard.backend.event_processing.event_accumulator import EventAccumulator
-from test_readme import commands, install, type_in
 
 from losh.train.saved_runs import STATE
 

@@ -6,8 +6,9 @@ import pytest
 import torch
 import yaml
 from fixtures.dataset_fixtures import make_refer_davis17, make_refer_youtube_vos
+from fixtures.project_commands import call
 from fixtures.small_models import small_released
-from test_whole_pipeline import call, clone
+from project import clone
 
 from losh.bases.released.convert import export_released, import_checkpoint
 from losh.bases.released.formats import FORMATS

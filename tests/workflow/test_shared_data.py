@@ -10,8 +10,8 @@ import pytest
 import yaml
 from fixtures.dataset_fixtures import write_palette
 from fixtures.own_folder_fixture import ROWS, clip_of, make_own_folder, write_rows
+from fixtures.project_commands import call
 from fixtures.tiny_training import tiny_raw
-from test_whole_pipeline import call
 
 from losh.commands.init import init_project
 

@@ -5,9 +5,9 @@ import sys
 
 import pytest
 import yaml
+from fixtures.project_commands import call
 from fixtures.tiny_training import TINY_SHAPES, changed, tiny_raw
 from project import clone
-from test_whole_pipeline import call
 
 pytestmark = pytest.mark.integration
 

@@ -10,9 +10,10 @@ import zipfile
 import pytest
 import yaml
 from fixtures import fork_server
+from fixtures.project_commands import environment
 from fixtures.tiny_training import ROOT, TINY_SHAPES, tiny_raw
 from lowest import lowest_python, newest_python
-from project import clone, environment
+from project import clone
 
 from losh.commands.project import RECORD, digests, project_files
 

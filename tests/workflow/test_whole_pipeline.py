@@ -8,7 +8,6 @@ protocol.
 import json
 import os
 import re
-import subprocess
 import sys
 from pathlib import Path
 from unittest.mock import patch
@@ -16,27 +15,18 @@ from unittest.mock import patch
 import pandas as pd
 import pytest
 import yaml
-from fixtures import fork_server
 from fixtures.dataset_fixtures import (
     make_a2d,
     make_refer_davis17,
     make_refer_youtube_vos,
 )
+from fixtures.project_commands import call
 from fixtures.tiny_training import TINY_SHAPES, tiny_raw
-from project import clone, environment
+from project import clone
 
 pytestmark = pytest.mark.integration
 
 DATASETS = ["moving_shapes", "a2d_sentences", "refer_youtube_vos", "refer_davis17"]
-
-
-def call(root: Path, *command: str, fails: bool = False, forked: bool = True) -> str:
-    variables = {**environment(forked), "TQDM_MININTERVAL": "60"}
-    if forked and command[0] == sys.executable:
-        command = fork_server.python(), *command[1:]
-    done = subprocess.run(command, cwd=root, env=variables, capture_output=True, text=True)
-    assert (done.returncode != 0) == fails, done.stdout[-3000:] + done.stderr[-3000:]
-    return done.stdout + done.stderr
 
 
 @pytest.fixture(scope="module")

@@ -11,10 +11,10 @@ import pytest
 import yaml
 from fixtures import fork_server
 from fixtures.dataset_fixtures import make_a2d
+from fixtures.project_commands import call
 from fixtures.repository import default_params, recipe_text
 from fixtures.tiny_training import BASES, MODEL, ROOT, changed
 from project import clone
-from test_whole_pipeline import call
 
 from losh.checks.models import checks_of
 from losh.core.configuration import check_params

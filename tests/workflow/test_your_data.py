@@ -11,11 +11,11 @@ from fixtures.dataset_fixtures import write_palette
 from fixtures.drawn_clip import draw_clip
 from fixtures.frozen_encoders import save_frozen_encoders
 from fixtures.losh_sam2_models import save_losh_sam2_models
+from fixtures.manual_pages import ON_OWN_CLIPS, README, commands, install, type_in
 from fixtures.ready_models import save_ready_models
 from fixtures.tiny_training import ROOT
 from PIL import Image
 from project import clone
-from test_readme import ON_OWN_CLIPS, README, commands, install, type_in
 
 from losh.core.recipes import recipe_files
 from losh.data.moving_shapes.generate import write_video

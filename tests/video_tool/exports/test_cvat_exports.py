@@ -2,26 +2,10 @@
 
 import numpy as np
 import pytest
+from fixtures.cvat_exports import SIZE, TASK, polygon, run, track
 from fixtures.dataset_fixtures import one_line_error
-from fixtures.made_exports import coco, imported, put, square, stills
+from fixtures.made_exports import coco, imported, put, stills
 from PIL import Image
-
-SIZE = "<original_size><width>64</width><height>48</height></original_size>"
-TASK = f"<task><size>2</size>{SIZE}<source>v.mp4</source></task>"
-
-
-def polygon(*place, z=0):
-    return f'polygon z_order="{z}" points="{";".join(f"{x},{y}" for x, y in square(*place))}"'
-
-
-def track(frames=(0, 1), shape="", head='id="0" label="dog"', outside=None):
-    rows = (f'<{shape or polygon()} frame="{t}" outside="{t == outside:d}"/>' for t in frames)
-    return f"<track {head}>{''.join(rows)}</track>"
-
-
-def run(root, meta, *rows, **options):
-    put(root / "annotations.xml", f"<annotations><meta>{meta}</meta>{''.join(rows)}</annotations>")
-    return imported("cvat", root, **options)
 
 
 def test_only_the_frames_of_a_job_are_annotated_and_not_a_deleted_one(tmp_path):

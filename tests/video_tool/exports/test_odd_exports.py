@@ -4,10 +4,10 @@ import shlex
 
 import numpy as np
 import pytest
+from fixtures.cvat_exports import SIZE, TASK, run, track
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.made_exports import coco, imported, put
 from PIL import Image
-from video_tool.exports.test_cvat_exports import SIZE, TASK, run, track
 
 from losh.cli import main
 from losh.video_tool.predict.marks import marked_png

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+from fixtures.predicted_dataset import SIZE, dataset_masks
 from fixtures.scripted_model import known_mask
 from fixtures.tiny_training import constant_flow, store_dataset, tiny_raw
 from PIL import Image
@@ -17,7 +18,6 @@ from losh.data.download.check_folder import Checked, _read_rows, check_folder
 from losh.data.train_data import describe_train_data
 from losh.train.training import train
 
-SIZE = (48, 64)
 TABLE = """Video;Expression;Split
 walk;the ring;
 walk.mp4;=the shy box, née;
@@ -156,21 +156,6 @@ def test_a_mistake_is_one_line_before_any_work(command, scripted, words, table, 
     Path("t.csv").write_text(table, encoding="utf-8")
     (line,) = command(words, 1).err.splitlines()
     assert named in line and not scripted.loads and len(list(Path().iterdir())) == 2
-
-
-def dataset_masks(video="walk"):
-    """Return sentence -> frame -> mask, as training reads the dataset d."""
-    checked = check_folder(Path("d"))
-    assert not checked.faults
-    reader = Reader("d", "folder", Path("d"), checked.record())
-    (one,) = (one for one in reader.videos() if one.video == video)
-    frames = sorted(map(int, checked.videos[video].masks))
-    empty = known_mask("ghost", SIZE, 0)
-    return {
-        said.text: {t: reader.masks(one, t).get(said.instance, empty) for t in frames}
-        for said in reader.expressions()
-        if said.video == video
-    }
 
 
 @pytest.mark.parametrize(

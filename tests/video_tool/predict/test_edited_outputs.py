@@ -4,15 +4,14 @@ import json
 import shutil
 from pathlib import Path
 
-import av
 import numpy as np
 import pytest
-import tifffile
+from fixtures.output_edits import relabel, repaint, retype, trim
+from fixtures.predicted_dataset import SIZE, dataset_masks
 from fixtures.scripted_model import known_mask
 from fixtures.tiny_training import tiny_params
-from PIL import Image, PngImagePlugin
+from PIL import Image
 from video_tool.predict.made_clips import picture, write_clip
-from video_tool.predict.test_batch import SIZE, dataset_masks
 
 from losh.core.runtime.hashes import content_digest
 from losh.errors import UserError
@@ -23,37 +22,6 @@ from losh.video_tool.commands.flow import show_flow
 def clips(scripted):
     Path("clips").mkdir()
     write_clip(Path("clips/walk.mp4"), [picture(*SIZE, t) for t in range(3)])
-
-
-def retype(path):
-    """Change one value, and keep the file's layout and marks."""
-    path.write_text(path.read_text().replace("0.75", "0.25", 1))
-
-
-def repaint(path):
-    """Save a PNG with its text chunks, as a careful program does."""
-    with Image.open(path) as image:
-        pixels, chunks = np.array(image), PngImagePlugin.PngInfo()
-        for key, text in image.text.items():
-            chunks.add_text(key, text)
-    pixels[0, 0] = 255
-    Image.fromarray(pixels).save(path, pnginfo=chunks)
-
-
-def relabel(path):
-    with tifffile.TiffFile(path) as tiff:
-        labels, software = tiff.asarray(), tiff.pages[0].software
-    tifffile.imwrite(path, labels * 2, software=software, photometric="minisblack", metadata=None)
-
-
-def trim(path):
-    """Keep a video's first frame and its tags, as FFmpeg does."""
-    copy = shutil.copy(path, f"whole{path.suffix}")
-    with av.open(copy) as source, av.open(str(path), "w") as target:
-        target.metadata.update(source.metadata)
-        stream, packet = target.add_stream_from_template(source.streams[0]), next(source.demux())
-        packet.stream = stream
-        target.mux(packet)
 
 
 EDITS = [

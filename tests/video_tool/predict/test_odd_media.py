@@ -7,28 +7,11 @@ from pathlib import Path
 import av
 import numpy as np
 import pytest
+from fixtures.made_sound import RATE, first_channel, sound_packets
 from video_tool.predict.made_clips import GREEN, source
 
 from losh.core.media.decoding import decode_video
 from losh.video_tool.predict.clips import open_clip
-
-RATE = 48000
-
-
-def sound_packets(codec, layout, seconds, rate=RATE):
-    """Encode a tone in the first channel."""
-    encoder = av.CodecContext.create(codec, "w")
-    encoder.sample_rate, encoder.layout, encoder.format = (
-        rate,
-        layout,
-        encoder.codec.audio_formats[0],
-    )
-    samples = np.zeros((encoder.layout.nb_channels, int(seconds * rate)), np.float32)
-    samples[0] = 0.5 * np.sin(2 * np.pi * 440 * np.arange(samples.shape[1]) / rate)
-    frame = av.AudioFrame.from_ndarray(samples, "fltp", layout)
-    frame.sample_rate, frame.pts = rate, 0
-    packets = [*encoder.encode(frame), *encoder.encode(None)]
-    return [(bytes(one), Fraction(encoder.frame_size, rate)) for one in packets], encoder
 
 
 def broadcast(name, codec, packets):
@@ -47,12 +30,6 @@ def broadcast(name, codec, packets):
             packet.pts = packet.dts = round(time * RATE)
             file.mux(packet)
             time += seconds
-
-
-def first_channel(name):
-    with av.open(name) as file:
-        channels = file.streams.audio[0].cctx.layout.nb_channels
-        return np.hstack([frame.to_ndarray()[0, ::channels] for frame in file.decode(audio=0)])
 
 
 @pytest.mark.parametrize("codec", ["aac", "mp2", "ac3"])

@@ -9,8 +9,8 @@ import shutil
 from pathlib import Path
 
 import pytest
+from fixtures.output_edits import relabel, repaint, retype, trim
 from fixtures.two_halves import TwoHalves
-from video_tool.predict.test_edited_outputs import relabel, repaint, retype, trim
 
 from losh.cli import main
 

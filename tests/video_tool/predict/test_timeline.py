@@ -7,7 +7,7 @@ from pathlib import Path
 import av
 import numpy as np
 import pytest
-from predict.test_odd_media import RATE, first_channel, sound_packets
+from fixtures.made_sound import RATE, first_channel, sound_packets
 from video_tool.predict.made_clips import frames_of, picture
 
 from losh.core.media.decoding import decode_video, video_notes
