@@ -133,9 +133,14 @@ def test_the_stages_store_what_prediction_sees(tmp_path, monkeypatch):
 
 def test_names_choose_the_split_or_a_fifth_is_tested():
     assert [*splits_of(["a", "val_1", "Test2"]).values()] == ["train", "valid", "test"]
-    for name in "well", "test":
+    for name in "well", "train":
         splits = [*splits_of([f"{name}_{n}" for n in range(20)]).values()]
         assert (splits.count("train"), splits.count("test")) == (16, 4)
+
+
+def test_a_folder_of_held_out_names_is_scored_whole():
+    assert {*splits_of([f"test_{n}" for n in range(4)]).values()} == {"test"}
+    assert splits_of(["valid_0", "test_0"]) == {"valid_0": "valid", "test_0": "test"}
 
 
 def test_memory_does_not_grow_with_the_objects(tmp_path):

@@ -284,9 +284,9 @@ def sentence_for(name: str) -> str:
 
 
 def _named_splits(names: Collection[str]) -> dict[str, str]:
-    """Return each video's split by its name; nothing if the names do not give two splits."""
+    """Return each video's split by its name; nothing if no name holds a video out."""
     named = {name: SPLIT_NAMES.get(re.split(r"[\W_\d]", name.lower())[0]) for name in names}
-    if {*named.values()} - {None, "train"} and {*named.values()} & {None, "train"}:
+    if {*named.values()} - {None, "train"}:
         return {name: split or "train" for name, split in named.items()}
     return {}
 
