@@ -14,6 +14,7 @@ from PIL import Image
 from video_tool.predict.made_clips import picture, write_clip
 
 from losh.core.runtime.hashes import content_digest
+from losh.core.runtime.manifests import read_manifest
 from losh.errors import UserError
 from losh.video_tool.commands.flow import show_flow
 
@@ -64,6 +65,11 @@ def test_masks_stand_alone_and_outputs_move_with_their_folder(command):
     command("clips/walk.mp4 box --masks moved/m --coco moved/c.json -o moved/o.mp4")
     shutil.copy("moved/o.mp4", "chosen.mp4")  # nothing tells whether the copy was edited
     assert "--overwrite" in command("clips/walk.mp4 ring -o chosen.mp4", 1).err
+
+
+def test_masks_record_their_sentences(command):
+    command("clips ring box --masks out/{video}")
+    assert read_manifest(Path("out/walk")).sentences == {"1": "ring", "2": "box"}
 
 
 def test_an_edited_table_of_all_videos_stays(command):

@@ -32,6 +32,8 @@ class Manifest:
     """Of a dataset's masks: each sentence's cell `object` in the table."""
     made_of: dict[str, str] = field(default_factory=dict)
     """Of a batch's output: the digests by which a later run skips it."""
+    sentences: dict[str, str] = field(default_factory=dict)
+    """Of the folder of --masks: each sentence by its number, from 1."""
 
     def write(self, file: Path) -> None:
         """Write it, whole or not at all."""

@@ -94,15 +94,17 @@ def write_outputs(job: Job, frames: Iterable[tuple[int, MaskedFrame]], files: Ou
                 part = places.enter_context(place)  # the first three write their own manifests
             else:
                 manifest = places.enter_context(atomic_write(manifest_of(path)))
-                manifests[manifest] = part = places.enter_context(place)
+                part = places.enter_context(place)
+                manifests[manifest] = part, job.sentences if option == "--masks" else []
             writes.append((option, sentence, writers.enter_context(WRITERS[option](part, job))))
         for t, masked in frames:
             own = masked if job.clip.aspect == 1 else _as_stored(masked, next(stored))
             for option, sentence, write in writes:
                 write(t, masked if option in SQUARE else _alone(own, sentence))
         writers.close()
-        for manifest, part in manifests.items():
-            Manifest(digests_of(part)).write(manifest)
+        for manifest, (part, sentences) in manifests.items():
+            numbered = {str(n): text for n, text in enumerate(sentences, 1)}
+            Manifest(digests_of(part), sentences=numbered).write(manifest)
 
 
 def _place_of(
