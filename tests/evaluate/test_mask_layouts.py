@@ -3,6 +3,7 @@
 import json
 import shutil
 from pathlib import Path
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -16,6 +17,7 @@ from losh.core.media.masks import encode_mask
 from losh.core.media.stores import FrameStore
 from losh.core.params import PublishedParams
 from losh.data.clips.samples import read_expressions
+from losh.evaluate.given_masks import GivenMasks
 from losh.evaluate.mask_files import MaskFiles, MaskNames
 
 SETS = ["annot1", "annot1_full_video", "annot2", "annot2_full_video"]
@@ -88,6 +90,20 @@ def test_numbers_that_could_be_misread_are_refused_even_under_skip(name_of, word
     take_dataset("a2d_sentences")
     with one_line_error(words):
         scores(write("theirs", name_of), on_error="skip")
+
+
+@pytest.mark.parametrize("kind", ["a2d_sentences", "refer_davis17"])
+def test_a_benchmarks_masks_are_checked_without_scoring(kind):
+    take_dataset(kind)
+    table = read_expressions(Path("data/short_text/d.csv"))
+    store, params = FrameStore(Path("data/frames/d")), SimpleNamespace(on_error="stop")
+    data = SimpleNamespace(store=store, params=params, expressions=lambda: table)
+    given = GivenMasks(Path(write("theirs")), data)
+    given.check(table)
+    assert given.splits() == [*table["split"][table["split"] != "train"].unique()]
+    shutil.rmtree(min(Path("theirs").glob("*/*")))
+    with one_line_error("lacks", "--allow-missing"):
+        GivenMasks(Path("theirs"), data).check(table)
 
 
 def test_masks_between_the_named_frames_and_of_no_sentence_are_left_alone():
