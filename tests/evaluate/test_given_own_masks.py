@@ -299,11 +299,11 @@ def test_all_instances_of_a_picture_count_whatever_their_ids(every):
 
 @pytest.mark.parametrize("value", [1, 2, 255])
 def test_a_mask_of_one_value_is_the_sentences_own(value):
-    label([("a", "the blue box", "2"), ("b", "a cat", "none")])
+    label([("a", "the blue box", "2"), ("b", "a cat", "none", "valid")])
     for t in range(2):
         save(f"theirs/a/{t}.png", boxes(t, (0, value)))
         save(f"theirs/b/{t}.png", boxes(t, (0, value)))
-    assert read()[0] == 0.5
+    assert (read()[0], read(split="valid")[0]) == (1, 0)
 
 
 @pytest.mark.parametrize(
