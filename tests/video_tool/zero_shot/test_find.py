@@ -3,7 +3,7 @@
 import json
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 import torch
 import yaml
@@ -112,7 +112,7 @@ def test_the_workflow_names_the_model(tmp_path):
 )
 def test_weights_that_cannot_be_had(monkeypatch: pytest.MonkeyPatch, error, advice):
     def refuse(*_, **__):
-        response = httpx.Response(403, request=httpx.Request("GET", "https://hub"))
+        response = httpx2.Response(403, request=httpx2.Request("GET", "https://hub"))
         raise error("no", response=response) if error is errors.GatedRepoError else error("no")
 
     monkeypatch.setattr("huggingface_hub.hf_hub_download", refuse)
