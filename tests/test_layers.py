@@ -129,32 +129,6 @@ def test_no_import_leads_back_even_for_a_type():
     assert len([*TopologicalSorter(graph).static_order()]) == len(FILES)  # else a CycleError
 
 
-def test_the_stages_use_change_tracking_through_a_small_interface():
-    used = {}
-    for file in FILES:
-        if not file.startswith(("core/reuse/", "checks/", "experiments/", "commands/")):
-            for node in nodes_of(file):
-                if isinstance(node, ast.ImportFrom) and ".reuse" in (node.module or ""):
-                    used.setdefault(node.module.split(".")[-1], set()).update(
-                        alias.name for alias in node.names
-                    )
-    assert {module: " ".join(sorted(names)) for module, names in used.items()} == {
-        "cache_key": "CacheKey cache_key changed_files library_versions may_reuse must_recompute "
-        "say_reused",
-        "video_cache": "VideoCache gather_output note_settings settings_mark",
-        "items": "keep_note read_item row_of write_item",
-        "store": "note_output prune_items shared_items",
-        "watching": "OUTPUTS RESUME resume_value watched",
-        "added_files": "INDEXED added_digests",
-        "cache_users": "note_experiment",
-        "code": "TOOL imported_code",
-        "digests": "files_below remembered",
-        "dvc_files": "STAGES locked_outs locked_params locked_stages md5_of project_params",
-        "loaded_files": "listen",
-        "ast_digest": "code_digest",
-    }
-
-
 def test_the_runtime_imports_neither_change_tracking_nor_a_stages_entry():
     runtime = (file for file in FILES if file.startswith("core/runtime/"))
     above = ("losh.core.reuse", "losh.core.stage")

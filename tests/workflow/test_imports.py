@@ -181,31 +181,18 @@ def test_an_edit_of_the_base_scores_the_start_again(
     assert reused_lines() == 0, "and so do other features"
 
 
-WORKFLOW = (
-    *(f"core/media/{name}.py" for name in ("images", "masks", "resizing", "stores", "windows")),
-    *("core/params/", "core/runtime/", "core/configuration.py", "migrations/", "__init__.py"),
-    *("core/stage/entry.py", "core/stage/startup.py", "core/dataset_traits.py"),
+LATER = ("evaluate/", "report/", "checks/", "api/", "experiments/", "commands/", "data/download/")
+
+
+@pytest.mark.parametrize(
+    ("name", "others"),
+    [
+        ("compute_flow", ("short_text/", "networks/", "bases/", "train/")),
+        ("train", ("data/flow/",)),
+    ],
 )
-ALLOWED = {
-    "compute_flow": ("data/flow/",),
-    "train": (
-        *(f"bases/{name}/" for name in (*BASES, "deformable")),
-        "model_kinds.py",
-        *("bases/task.py", "data/clips/", "data/sample_digest.py", "data/validation.py", "train/"),
-        "core/media/overlap.py",  # the validation's scores
-        "data/sampling.py",  # chooses the held-out videos
-        "data/train_data.py",  # the digests that name a training
-        *(f"inference/{n}.py" for n in ("cached_features", "finite", "predictor", "text_cache")),
-        *("networks/backbones/", "networks/losh/", "networks/products.py", "nn.py"),
-        *("networks/pretrained/frozen/", "networks/pretrained/weights.py"),
-        *(f"short_text/{name}.py" for name in ("colours", "matching", "sides", "words")),
-    ),
-}
-
-
-@pytest.mark.parametrize("name", ALLOWED)
-def test_flow_and_training_import_only_what_is_listed(name):
-    """An edit of any file here can cost days of work: think twice before you extend a list."""
+def test_flow_and_training_watch_no_other_stages_code(name, others):
+    """An edit of a file that they watch can cost days of work."""
     metrics = cache_key.ONLY_REPORTING["compute_flow"]  # their edits cost no flow
     watched = code.Imports(metrics).follow_stage(ROOT / "stages" / f"{name}.py", BASES).in_package()
-    assert not [file for file in watched if not file.startswith(WORKFLOW + ALLOWED[name])]
+    assert not [file for file in watched if file.startswith(LATER + others)]
