@@ -1,6 +1,5 @@
-"""The walk-through of docs/reference/own_data.md: each command as it stands, at tiny sizes."""
+"""The walk-through of docs/reference/own_data.md: up to the training, which is test_your_data's."""
 
-import json
 import re
 
 import pytest
@@ -22,21 +21,17 @@ def commands() -> list[str]:
     return lines
 
 
-@pytest.mark.slow
-def test_the_walk_through(tmp_path, monkeypatch):
+@pytest.mark.integration
+def test_the_walk_through_prepares_its_folder(tmp_path, monkeypatch):
     root = clone(tmp_path / "clone")
     monkeypatch.setenv("PYTHONPATH", str(root / "src"))
     shapes = yaml.safe_load(WHOLE_PARAMS.read_text())["datasets"]
     raw = tiny_raw(shapes, train__datasets=["moving_shapes"], train__epochs=1)
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
     call(root, "git", "commit", "-qam", "tiny")
-    for command in commands():
-        sizes = f" {SIZES}" if "make_own_data" in command else ""
-        output = call(root, "bash", "-c", command + sizes)
-        if command.startswith("losh summary"):
-            assert "my_clips: " in output
-    scores = json.loads((root / "metrics/eval/my_clips.json").read_text())
-    assert scores["samples"] > 0 and {"mean_iou", "overall_iou", "j_and_f"} <= scores.keys()
-    assert (root / "tmp/clip_4.mp4").stat().st_size > 1000
-    assert list((root / "data/evaluate/my_clips/pictures").glob("*.jpg"))
+    write, check, run, _, predict, restore = commands()
+    for command in (f"{write} {SIZES}", check, f"{run} download@my_clips", restore):
+        call(root, "bash", "-c", command)
+    assert "clip_4" in (root / "data/raw/my_clips/expressions.csv").read_text()
+    assert (root / predict.split()[2]).is_file()
     assert yaml.safe_load((root / "params.yaml").read_text()) == raw

@@ -97,10 +97,13 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
     root = tmp_path / "losh"
     call(tmp_path, "git", "clone", "-q", str(origin), "losh")
     install(root)
-    (root / ".dvc/tmp").mkdir()
-    (root / ".dvc/tmp/rwlock").touch()  # as a kill can leave it
-    said = {}
-    for command in commands(README + CHEAP_FORMS):
+    # CI and test_default.py train the default. Here `make run` finds an experiment's results.
+    typed, said = commands(README + CHEAP_FORMS), {}
+    typed.remove("make run")
+    typed.insert(typed.index("losh compare"), "make run")
+    for command in typed:
+        if command == "make run":
+            (root / ".dvc/tmp/rwlock").write_text("")  # as a kill can leave it
         if PRETRAINED.search(command) and "losh recipe" not in command:
             continue
         if ON_OWN_CLIPS.search(command):

@@ -1,6 +1,7 @@
 """The commands and tables of docs/your_data.md, as they stand there, on tiny clips and models."""
 
 import csv
+import json
 import re
 import shutil
 from pathlib import Path
@@ -79,7 +80,14 @@ def test_the_page_leads_from_clips_to_masks_and_a_table(tmp_path):
     install(root)
     write_clips(root)
     shrink(root, tmp_path / "weights")
-    said = {line: run(root, line) for line in commands(PAGE)}
+    said = {}
+    for line in commands(PAGE):
+        said[line] = run(root, line)
+        if line == "losh summary":
+            scored = json.loads((root / "metrics/eval/my_clips.json").read_text())
+            assert scored["samples"] > 0 and {"mean_iou", "overall_iou", "j_and_f"} <= scored.keys()
+            assert list((root / "data/evaluate/my_clips/pictures").glob("*.jpg"))
+            assert "my_clips: " in said[line]
     (best,) = re.findall(r"`losh predict VIDEO SENTENCE (.*?)`", said["losh ablation show"])
     run(root, f"losh predict clips/ --table sentences.csv --masks 'best/{{video}}' {best}")
 
