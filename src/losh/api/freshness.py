@@ -12,7 +12,7 @@ from losh.core.dotted import ABSENT, edits, value_at
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.no_effect import unread_keys
 from losh.core.reuse.dvc_files import locked_outs, locked_params, locked_stages, md5_of
-from losh.core.runtime.files import read_json
+from losh.core.runtime.files import exists, read_json
 from losh.core.runtime.hashes import sha256_of
 from losh.data.download.versions import SEEN, version_of
 from losh.data.train_data import TrainingPart, artefact_files
@@ -81,7 +81,7 @@ def _of_indices(params: Params, root: Path, name: str, with_flow: bool) -> Itera
         keys = {"model", "short_side", "stored_stride", "iterations", "neighbours"}
         yield from edits("flow", had, params.flow.model_dump(include=keys))
     features, precision = root / "features" / name / "index.json", params.train.cache_precision
-    if params.caches_frames and precision != "auto" and features.is_file():
+    if params.caches_frames and precision != "auto" and exists(features):
         recipes = read_json(features, _COMMAND)["recipes"]
         if "frames" in recipes:
             yield from edits("train.cache_precision", recipes.get("precision", "fp32"), precision)
@@ -99,11 +99,11 @@ def _is_recorded(stages: dict[str, Any], root: Path, names: list[str]) -> bool:
     """Whether dvc.lock describes these data. `git checkout` changes only the lock."""
     outs = {path: md5 for path, (_, md5) in locked_outs(stages).items()}
     stage, path = stages["train_data"], root / "train_data.json"
-    if not path.is_file() or md5_of(path) not in [out.get("md5") for out in stage["outs"]]:
+    if not exists(path) or md5_of(path) not in [out.get("md5") for out in stage["outs"]]:
         return False
     for name in names:  # train_data.json says nothing of test data
         table = artefact_files(name, root)["short_text"]
-        if table.is_file() and outs.get(f"data/short_text/{name}.csv") not in (None, md5_of(table)):
+        if exists(table) and outs.get(f"data/short_text/{name}.csv") not in (None, md5_of(table)):
             return False
         runs = (stages.get(f"{one}@{name}", {}) for one in ("extract_frames", "parse_text"))
         read = {(dep["path"], dep.get("md5")) for run in runs for dep in run.get("deps", ())}
@@ -115,7 +115,11 @@ def _is_recorded(stages: dict[str, Any], root: Path, names: list[str]) -> bool:
 
 
 def _has_digests(name: str, root: Path, known: dict[str, str], validates: bool) -> bool:
-    files = {part: path for part, path in artefact_files(name, root).items() if path.is_file()}
+    files = {
+        part: path
+        for part, path in artefact_files(name, root).items()
+        if exists(path) and path.is_file()
+    }
     if all(sha256_of(path) == known[part] for part, path in files.items()):
         return True  # earlier releases digested whole files
     return TrainingPart.of(name, root, validates).clip_digests().items() <= known.items()
@@ -124,7 +128,7 @@ def _has_digests(name: str, root: Path, known: dict[str, str], validates: bool) 
 def _require_same_source(params: Params, root: Path, name: str) -> None:
     """Refuse data whose source has changed since download read it. A missing one is no change."""
     dataset, seen = params.datasets[name], root / "raw" / name / SEEN
-    if isinstance(dataset, MovingShapesParams) or not seen.is_file():
+    if isinstance(dataset, MovingShapesParams) or not exists(seen):
         return
     read = read_json(seen, _COMMAND)["read"]
     with chdir(root.absolute().parent):  # sources are relative to the project

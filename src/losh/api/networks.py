@@ -17,6 +17,7 @@ from losh.core.dotted import ABSENT, edits, value_at, with_values
 from losh.core.params import Params
 from losh.core.params.risks import risk_notes
 from losh.core.recipes import RECIPES, SHIPPED_RECIPE, recipe_values
+from losh.core.runtime.files import exists
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.layout import PARAMS, ROOT
 from losh.core.runtime.state_dicts import _uncompiled
@@ -69,7 +70,7 @@ def load_params(
         UserError: names the wrong file, key or value.
     """
     if recipe is not None:
-        folder = RECIPES if RECIPES.is_dir() else ROOT / RECIPES
+        folder = RECIPES if exists(RECIPES) and RECIPES.is_dir() else ROOT / RECIPES
         values, where = recipe_values(recipe, folder), f"recipe {recipe}"
     elif Path(path).exists():
         values, where = read_yaml(Path(path)), str(path)

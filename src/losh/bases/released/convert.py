@@ -21,7 +21,7 @@ from losh.bases.released.sizes import PUBLISHED_SIDES, SIDES, TRAINED_ON, sides_
 from losh.core.params import Params
 from losh.core.params.start import Start
 from losh.core.reuse.ast_digest import code_digest
-from losh.core.runtime.files import atomic_write
+from losh.core.runtime.files import atomic_write, exists
 from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.manifests import OVERWRITE
 from losh.core.runtime.state_dicts import CONVERSION, largest_parts, read_checkpoint, state_dict_in
@@ -242,7 +242,7 @@ def import_for_scoring(source: Path, kind: str, out: Path, params: Params | None
         UserError: the file cannot be converted, or its size on such data cannot be known.
     """
     beside, options = Start(str(source.absolute())).file, {}
-    if beside and beside.is_file() and is_made_of(source, beside):
+    if beside and exists(beside) and is_made_of(source, beside):
         options = _options_of(read_model_file(beside, weights=False)[0])
     model, config = _converted(source, **options)
     sides_on(config, kind, params.evaluate if params else None)

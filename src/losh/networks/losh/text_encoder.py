@@ -19,6 +19,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn.utils.rnn import pad_sequence
 
+from losh.core.runtime.files import exists
 from losh.errors import UserError, first_line
 from losh.networks.losh.structures import TextFeats
 from losh.networks.pretrained.weights import Weights, find_weights
@@ -151,7 +152,7 @@ class TextEncoder(nn.Module):
         self.tokenizer_files = {
             name: b64encode((folder / name).read_bytes()).decode()
             for name in (*_TOKENIZER_FILES, *self.tokenizer.vocab_files_names.values())
-            if (folder / name).is_file()
+            if exists(folder / name)
         }
         return self.tokenizer
 

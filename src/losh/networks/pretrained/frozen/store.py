@@ -9,7 +9,7 @@ from safetensors import SafetensorError, safe_open
 from safetensors.torch import load_file
 from torch import Tensor
 
-from losh.core.runtime.files import quoted, read_json
+from losh.core.runtime.files import exists, quoted, read_json
 from losh.errors import UserError, first_line
 
 VIDEOS = "videos"
@@ -37,7 +37,7 @@ class FeatureStore:
         self.root, command = root, f"dvc repro -f -s compute_features@{root.name}"
         self.advice = f"Run `{command}`"
         path = root / "index.json"
-        self.index: dict[str, Any] = read_json(path, command) if path.exists() else {}
+        self.index: dict[str, Any] = read_json(path, command) if exists(path) else {}
 
     def serves(self, part: str, recipe: Any) -> bool:
         """Return True if the features of `frames` or `text` are here.

@@ -6,7 +6,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.files import exists, resolve_in_repo
 from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.user_files import read_limited_json
 from losh.errors import UserError
@@ -35,7 +35,8 @@ class Weights:
     @property
     def is_folder(self) -> bool:
         """Whether the name is that of a folder."""
-        return resolve_in_repo(Path(self.name)).is_dir()
+        folder = resolve_in_repo(Path(self.name))
+        return exists(folder) and folder.is_dir()
 
     @cached_property
     def identity(self) -> str:
