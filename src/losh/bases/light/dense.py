@@ -5,8 +5,6 @@ features are made once per frame. A transformer over cells and words, in which L
 cross-attention acts, turns each sentence into one kernel for them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 
 import torch

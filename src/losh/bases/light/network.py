@@ -6,8 +6,6 @@ hundred sentences could not teach. A transformer over cells and words, as in MTT
 and masks; LoSh's cross-attention acts there.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import torch

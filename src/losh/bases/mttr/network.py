@@ -3,8 +3,6 @@
 Each query makes its mask by a kernel on the features of a spatial decoder.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import pairwise

@@ -4,8 +4,6 @@ Each has the names of its weights, and the sizes that their shapes show. Sizes t
 are the published ones.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass

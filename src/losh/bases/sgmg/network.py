@@ -8,8 +8,6 @@ M frames, N queries, C channels. A patch mask holds a patch of 4 x 4 mask logits
 of a cell.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import torch

@@ -7,8 +7,6 @@ encoder, with its own between them. Only `fuse` and `decode` have no default; ex
 wraps an existing network.
 """
 
-from __future__ import annotations
-
 import math
 from abc import ABC, abstractmethod
 from dataclasses import replace

@@ -6,8 +6,6 @@ Shape letters: B clips, E expressions, T frames, K annotated frames, N queries, 
 C channels, H W pixels, h w cells, M rows of the transformer (a frame of an expression each).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, fields, replace
 from typing import Any, Self

@@ -3,8 +3,6 @@
 B sentences, S tokens of the longest, D channels.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re
@@ -95,7 +93,7 @@ class TextEncoder(nn.Module):
     tokenizer_files: dict[str, str] | None = None
 
     def __init__(
-        self, source: str | PretrainedConfig | dict[str, Any], pooled: bool = False
+        self, source: "str | PretrainedConfig | dict[str, Any]", pooled: bool = False
     ) -> None:
         """Load an encoder, or make one with random weights and no tokenizer of a configuration.
 
@@ -145,7 +143,7 @@ class TextEncoder(nn.Module):
         """Set the mode; a frozen encoder stays in eval mode."""
         return super().train(mode and not self.frozen)
 
-    def use_tokenizer(self, name_or_path: str) -> PreTrainedTokenizerBase:
+    def use_tokenizer(self, name_or_path: str) -> "PreTrainedTokenizerBase":
         """Take and return the tokenizer that `load_tokenizer` loads, and keep its files."""
         self.tokenizer = load_tokenizer(name_or_path)
         folder = _files(name_or_path).folder
@@ -267,7 +265,7 @@ def pad_features(features: Sequence[SentenceFeatures]) -> TextFeats:
     return TextFeats(words, pad, torch.stack(pooled) if pooled else None)
 
 
-def load_encoder(name_or_path: str, pooled: bool = False) -> PreTrainedModel:
+def load_encoder(name_or_path: str, pooled: bool = False) -> "PreTrainedModel":
     """Load the encoder in float32.
 
     Args:
@@ -282,13 +280,13 @@ def load_encoder(name_or_path: str, pooled: bool = False) -> PreTrainedModel:
     )
 
 
-def _model_class(config: PretrainedConfig) -> Any:
+def _model_class(config: "PretrainedConfig") -> Any:
     from transformers import AutoModel, AutoModelForTextEncoding
 
     return AutoModelForTextEncoding if config.model_type in _T5 else AutoModel
 
 
-def encoder_config(name_or_path: str) -> PretrainedConfig:
+def encoder_config(name_or_path: str) -> "PretrainedConfig":
     """Load the encoder's configuration; of a whole CLIP, its text tower's.
 
     Raises:
@@ -308,7 +306,7 @@ def encoder_config(name_or_path: str) -> PretrainedConfig:
     return config
 
 
-def load_tokenizer(name_or_path: str) -> PreTrainedTokenizerBase:
+def load_tokenizer(name_or_path: str) -> "PreTrainedTokenizerBase":
     """Load the encoder's tokenizer.
 
     Raises:
@@ -327,7 +325,7 @@ def with_pooler(pooled: bool, make: Any, *args: Any, **options: Any) -> Any:
         return make(*args, **options)
 
 
-def _digest(model: PreTrainedModel, tokenizer: PreTrainedTokenizerBase) -> str:
+def _digest(model: "PreTrainedModel", tokenizer: "PreTrainedTokenizerBase") -> str:
     """Return a SHA-256 that is the same for any copy of an encoder, in any file format."""
     digest = hashlib.sha256(json.dumps(tokenizer.get_vocab(), sort_keys=True).encode())
     for name, value in sorted(model.named_parameters()):

@@ -3,8 +3,6 @@
 Importing this module imports neither torch nor transformers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -63,7 +61,7 @@ class Weights:
         raise self._error(f"cannot be loaded ({why})", ADVICE)
 
     def network(
-        self, kind: Any, device: torch.device | str = "cpu", optional: str = "", **options: Any
+        self, kind: Any, device: "torch.device | str" = "cpu", optional: str = "", **options: Any
     ) -> Any:
         """Load a network in eval mode, in float32 whatever it was saved in.
 
@@ -109,7 +107,7 @@ def _read(kind: Any, folder: Path, options: dict[str, Any]) -> Any:
     return loaded
 
 
-def _initialise(layer: torch.nn.Module, std: float) -> None:
+def _initialise(layer: "torch.nn.Module", std: float) -> None:
     """Draw a layer's weights, the same every time: features of a frozen encoder are cached."""
     import torch
 

@@ -1,7 +1,5 @@
 """A phrase while the grammar reads it, and the usual reading of what the sentence leaves open."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 
 from losh.short_text.colours import COLOURS

@@ -3,8 +3,6 @@
 Places are shares of the frame: x runs to the right and y down, from 0 to 1.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field, fields, is_dataclass

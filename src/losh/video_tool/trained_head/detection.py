@@ -1,7 +1,5 @@
 """Run the trained head through a video, and return its objects as tracks (ours)."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import Any

@@ -4,8 +4,6 @@ The head is one more detector of losh_sam2. So picks, boxes, points and all outp
 objects like any other.
 """
 
-from __future__ import annotations
-
 import shlex
 import sys
 from collections.abc import Callable, Generator, Iterator, Sequence

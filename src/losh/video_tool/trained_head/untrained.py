@@ -4,8 +4,6 @@ Training compares itself with the scores, and evaluation reads the masks. So no 
 untrained model again.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict
@@ -119,7 +117,7 @@ def compared_masks(
         yield t, mask, truth.mask(instance), truth.void()
 
 
-def _sample(table: pd.DataFrame, most: int | None) -> dict[str, Search]:
+def _sample(table: "pd.DataFrame", most: int | None) -> dict[str, Search]:
     """Draw videos until each subject has `most` of them in each split, or all that there are."""
     counts, searches = Counter[tuple[str, str]](), {}
     for video, rows in sorted(table.groupby("video"), key=lambda group: draw(group[0])):
@@ -131,7 +129,7 @@ def _sample(table: pd.DataFrame, most: int | None) -> dict[str, Search]:
 
 
 def _probes(
-    store: FrameStore, table: pd.DataFrame, covered: set[str], subjects: Mapping[str, str]
+    store: FrameStore, table: "pd.DataFrame", covered: set[str], subjects: Mapping[str, str]
 ) -> dict[str, Search]:
     """Give each subject that is not `covered` a few frames of the clip that shows it most."""
     rows, frames = dict[str, list[Any]](), dict[str, set[int]]()
@@ -162,7 +160,7 @@ def _cost(store: FrameStore, video: str, search: Search, params: ZeroShotParams)
 
 
 def _single_frames(
-    store: FrameStore, table: pd.DataFrame, tried: Mapping[str, Search], most: int
+    store: FrameStore, table: "pd.DataFrame", tried: Mapping[str, Search], most: int
 ) -> dict[str, Search]:
     """Choose a frame each of at most `most` more clips, for the subjects with the fewest clips."""
     counts = Counter(name for search in tried.values() for name in {*search.rows["subject"]})
