@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import batched
 
 from losh.core.runtime.parallel import WorkerRequirements, map_items
 from losh.core.runtime.tagger import load_tagger
@@ -356,13 +357,13 @@ def tag_words(sentences: list[str]) -> Iterator[list[Word]]:
 
     Batches are cut before they are distributed, so results do not depend on the processes.
     """
-    batches = [sentences[start : start + BATCH] for start in range(0, len(sentences), BATCH)]
+    batches = [*batched(sentences, BATCH, strict=False)]
     with map_items(_tag_batch, batches, WorkerRequirements(min_items=MIN_BATCHES)) as tagged:
         for batch in tagged:
             yield from batch
 
 
-def _tag_batch(sentences: list[str]) -> list[list[Word]]:
+def _tag_batch(sentences: Iterable[str]) -> list[list[Word]]:
     from spacy.tokens import Doc
 
     tagger = load_tagger()

@@ -9,6 +9,7 @@ import re
 from base64 import b64decode, b64encode
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import batched
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any
@@ -243,8 +244,8 @@ class TextEncoder(nn.Module):
         mode = self.training
         self.eval().to(device)
         features: list[SentenceFeatures] = []
-        for start in range(0, len(sentences), batch_size):
-            ids, mask = self.tokenize(sentences[start : start + batch_size])
+        for some in batched(sentences, batch_size, strict=False):
+            ids, mask = self.tokenize([*some])
             batch = self(ids.to(device), mask.to(device))
             pooled = None if batch.sentence is None else batch.sentence.float().cpu()
             words, pad = batch.words.float().cpu(), batch.pad.bool().cpu()
