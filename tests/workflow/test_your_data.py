@@ -85,7 +85,8 @@ def test_the_page_leads_from_clips_to_masks_and_a_table(tmp_path):
         said[line] = run(root, line)
         if line == "losh summary":
             scored = json.loads((root / "metrics/eval/my_clips.json").read_text())
-            assert scored["samples"] > 0 and {"mean_iou", "overall_iou", "j_and_f"} <= scored.keys()
+            assert scored["samples"] > 0
+            assert {"mean_iou", "overall_iou", "j_and_f"} <= scored["test"].keys()
             assert list((root / "data/evaluate/my_clips/pictures").glob("*.jpg"))
             assert "my_clips: " in said[line]
     (best,) = re.findall(r"`losh predict VIDEO SENTENCE (.*?)`", said["losh ablation show"])
