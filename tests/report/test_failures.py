@@ -117,13 +117,40 @@ def test_no_column_of_the_top_table_is_hidden_on_a_phone(tmp_path, browser):
 def test_a_row_of_the_videos_leads_to_its_worst_case(tmp_path, browser):
     params = make_root(tmp_path, {"folder": SCORES["folder"]})
     add_cases(tmp_path, "folder")
-    add_table(tmp_path, video=["other", "v<1>"], iou=[0.9, 0.1])
+    add_table(tmp_path, video=["other", "v<1>"], text=NASTY, iou=[0.9, 0.1226])
     assert "All 2, worst first" in page_of(tmp_path, params)
     with browser.new_page() as page:
         page.goto((tmp_path / "metrics/report/index.html").as_uri())
         assert page.locator(".videos a").all_inner_texts() == ["v<1>"]
         page.click(".videos a")
         assert page.locator("h4:text('worst') + article:target img").count() == 5
+
+
+@pytest.mark.parametrize(
+    ("texts", "ious"),
+    [
+        ([NASTY, "a cat"], [0.123, 0.0]),
+        ([NASTY, NASTY], [0.123, 0.0]),
+        ([NASTY, "a"], [0.1, 0.123]),
+    ],
+    ids=["another sentence", "the same words of another object", "a better frame"],
+)
+def test_a_row_of_the_videos_leads_to_no_case_but_its_worst(tmp_path, browser, texts, ious):
+    params = make_root(tmp_path, {"folder": SCORES["folder"]})
+    add_cases(tmp_path, "folder")
+    add_table(tmp_path, video="v<1>", text=texts, expression_id=["0", "1"], iou=ious)
+    with browser.new_page() as page:
+        page.set_content(page_of(tmp_path, params))
+        assert page.locator(".videos tbody th").all_inner_texts() == ["v<1>"]
+        assert not page.locator(".videos a").count()
+
+
+def test_a_table_that_cannot_be_looked_at_is_not_taken_for_absent(tmp_path):
+    params = make_root(tmp_path, {"folder": SCORES["folder"]})
+    (tmp_path / OUT).mkdir(parents=True, exist_ok=True)
+    (tmp_path / OUT / "expressions.csv").symlink_to("expressions.csv")
+    with pytest.raises(OSError, match=r"expressions\.csv"):
+        page_of(tmp_path, params)
 
 
 def test_a_head_with_a_fallback_is_compared_with_losh_sam2_by_that_name(tmp_path):

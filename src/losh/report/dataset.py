@@ -9,11 +9,11 @@ import pandas as pd
 from markupsafe import Markup
 
 from losh.core.params.no_effect import unread_keys, unread_notes
-from losh.core.runtime.files import read_json
+from losh.core.runtime.files import exists, read_json
 from losh.core.runtime.spreadsheets import read_cells
 from losh.evaluate.bootstrap import has_few_clips, read_table
 from losh.evaluate.main_scores import GIVEN, main_keys, marks_of
-from losh.report.by_video import video_table
+from losh.report.by_video import VideoRow, video_table
 from losh.report.charts import interval_chart, jpeg_uri, time_chart
 from losh.report.comparability import OTHER_SAMPLES, RunData
 from losh.report.earlier import ComparedRun, earlier_scores, scores_at
@@ -43,6 +43,8 @@ EXAMPLES = 2
 """Short texts shown of each step of the rule."""
 STEPS = 12
 """Steps shown, the most frequent ones."""
+ROUNDING = 0.001
+"""Scores that differ by less look the same on the page."""
 
 
 @dataclass(frozen=True)
@@ -147,7 +149,7 @@ class DatasetSection:
         self.marks, self.given = marks_of(scores), scores.get(GIVEN, "")
         self.untrained = numbers(scores.get(UNTRAINED, {}))
         intervals = intervals_of(scores)
-        if (evaluated / "intervals.json").is_file():
+        if exists(evaluated / "intervals.json"):
             bounds = read_json(evaluated / "intervals.json", command)
             intervals |= {key: (pair["low"], pair["high"]) for key, pair in bounds.items()}
         self.rows = _with_caveats(score_rows(scores, before, intervals, paired or {}), data, other)
@@ -159,7 +161,7 @@ class DatasetSection:
         plots, table = root / "metrics/plots" / name, evaluated / "expressions.csv"
         points = (read_points(plots / file) for file in ("precision.csv", "iou_histogram.csv"))
         self.charts = overlap_charts(scores, earlier, *points)
-        samples = read_table(table) if table.is_file() else None
+        samples = read_table(table) if exists(table) else None
         self.few_clips = [] if samples is None else _of_few_clips(samples, self.splits)
         self.videos = None if samples is None else video_table(samples)
         self.cases, self.subjects = read_cases(evaluated / "cases"), subject_table(evaluated)
@@ -200,15 +202,20 @@ class DatasetSection:
             min(x, key=lambda one: one.about["text"] == one.about["short_text"]) for x in groups
         ]
 
-    @property
-    def case_of_video(self) -> dict[str, str]:
-        """Video -> its worst strip, as "3-1" for the first of the third group."""
+    def case_of(self, row: VideoRow) -> str:
+        """Return the strip of a video's worst sentence, as "3-1" for the first of the third group.
+
+        Empty unless one is as bad as the row says: the same words may be of another object, and a
+        sentence that fails may have good frames.
+        """
         places = [
-            (-case.about["quality"], case.about["video"], f"{i}-{j}")
+            (-case.about["quality"], f"{i}-{j}")
             for i, cases in enumerate(self.cases.values(), 1)
             for j, case in enumerate(cases, 1)
+            if (case.about["video"], case.about["text"]) == (row.video, row.worst_text)
+            if case.about["quality"] < row.worst_score + ROUNDING
         ]
-        return {video: place for _, video, place in sorted(places)}
+        return max(places)[1] if places else ""
 
     @property
     def headline(self) -> ScoreRow | None:
@@ -236,7 +243,7 @@ class DatasetSection:
 def read_training(root: Path = Path()) -> dict[str, Any]:
     """Read a project's metrics/train.json; empty where there is none."""
     path = root / "metrics/train.json"
-    return read_json(path, "dvc repro train") if path.is_file() else {}
+    return read_json(path, "dvc repro train") if exists(path) else {}
 
 
 def _take_oracle(scores: dict[str, Any]) -> dict[str, float]:
@@ -283,7 +290,7 @@ def _of_few_clips(table: pd.DataFrame, splits: list[str]) -> list[str]:
 
 def read_cases(folder: Path) -> dict[str, list[Case]]:
     """Read the strips that `evaluate` drew, by group; empty where it drew none."""
-    if not (folder / "cases.json").is_file():
+    if not exists(folder / "cases.json"):
         return {}
     cases = []
     for about in read_json(folder / "cases.json", f"dvc repro evaluate@{folder.parent.name}"):
@@ -301,7 +308,7 @@ def read_examples(path: Path) -> list[StepExamples]:
 
     The first different sentences of each step are its examples.
     """
-    if not path.is_file():
+    if not exists(path):
         return []
     table = read_cells(path)
     counts = table["step"].value_counts()
@@ -317,7 +324,7 @@ def read_examples(path: Path) -> list[StepExamples]:
 
 def read_points(path: Path, separator: str = ",") -> list[tuple[float, float]]:
     """Read the first and the last column of a table of numbers; empty where there is none."""
-    if not path.is_file():
+    if not exists(path):
         return []
     table = pd.read_csv(path, sep=separator)
     return [(float(x), float(y)) for x, y in zip(table.iloc[:, 0], table.iloc[:, -1], strict=True)]
