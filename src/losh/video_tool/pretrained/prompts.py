@@ -1,6 +1,6 @@
 """What SAM 2 is told of an object."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from losh.core.media.masks import Box, Rle
 from losh.core.media.videos import Video
@@ -19,6 +19,8 @@ class Prompt:
     mask: Rle | None = None
     exclude: bool = False
     """The point is not on the object."""
+    by_user: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    """Set by the tracker: it is a user's correction, or comes from one."""
 
     def check(self, video: Video) -> None:
         """Raise a UserError unless the prompt lies in the video."""

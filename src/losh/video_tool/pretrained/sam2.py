@@ -299,6 +299,8 @@ class Track:
         self._covered: list[np.ndarray] = []
         self._last: Rle | None = None
         self._prunes = sam.is_reduced and sam.device.type == "cpu"  # a GPU would have to wait
+        # Pruning cuts off what moves beyond the kept cells, and a user has asked for this outline.
+        self._prunes &= not prompt.by_user
         self.session: Any = sam.processor.init_video_session(inference_device=sam.device)
         # The session gets features instead of pixels, but counts its frames here.
         set_existing(self.session, processed_frames=range(length))

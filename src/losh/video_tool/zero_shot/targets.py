@@ -42,7 +42,7 @@ def _parts_of(target: Target, video: Video) -> tuple[list[Candidate], list[Promp
     first = next((click for click in clicks if not click.exclude), None)
     if first is None:
         raise UserError("all points exclude", "Also give an option, a box or a point on the object")
-    return [Candidate(1.0, [], prompts=(first,))], clicks
+    return [Candidate(1.0, [], prompts=(replace(first, by_user=True),))], clicks
 
 
 def follow_candidates(tracker: ShotTracker, candidates: Sequence[Candidate]) -> list[Candidate]:
