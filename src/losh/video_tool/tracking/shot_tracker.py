@@ -77,6 +77,7 @@ class ShotTracker:
         # To reach a frame, a video is decoded from the key frame before it.
         fit = max(1, KEPT_FRAMES // (3 * video.size[0] * video.size[1]))
         self._image = lru_cache(fit)(partial(_image, video))
+        self._encoded = lru_cache(1)(lambda t: load_sam2(params, device).encode(self._image(t)))
         self._outlines: dict[tuple[int, str], tuple[Rle | None, float]] = {}
 
     @cached_property
@@ -140,18 +141,21 @@ class ShotTracker:
     def _outlined(self, shot: Shot, prompts: list[Prompt]) -> list[Prompt]:
         """Return an object's prompts, led by the sharp outline of the first."""
         first = prompts[0]
-        if first.point:
+        if first.point and not first.by_user:
             return prompts
         t = shot.numbers[first.frame]
         if (key := (t, repr(first))) not in self._outlines:
-            self._outlines[key] = outline(
-                load_sam2(self.params, self.device), self._image(t), first
-            )
+            sam = load_sam2(self.params, self.device)
+            if first.point:
+                readings = sam.segment(self._encoded(t), first.point, several=True)
+                self._outlines[key] = max(readings, key=lambda one: one[1], default=(None, 0.0))
+            else:
+                self._outlines[key] = outline(sam, self._image(t), first)
         mask, quality = self._outlines[key]
         if not mask:
             return prompts
         shot.scores[first.frame, mask["counts"]] = quality
-        return [Outline(first.frame, mask=mask), *prompts]
+        return [Outline(first.frame, mask=mask, by_user=first.by_user), *prompts]
 
     def _track(
         self,
@@ -183,7 +187,8 @@ class ShotTracker:
 
     def _apply(self, shot: Shot, mask: Rle | None, clicks: Sequence[Prompt]) -> Rle | None:
         t, sam = clicks[0].frame, load_sam2(self.params, self.device)
-        if new := apply_clicks(sam, self._image(shot.numbers[t]), mask, clicks):
+        encoded = partial(self._encoded, shot.numbers[t])
+        if new := apply_clicks(sam, self._image(shot.numbers[t]), mask, clicks, encoded):
             shot.scores[t, new["counts"]] = 1.0  # the user has seen to it
         return new
 
