@@ -114,6 +114,15 @@ def test_points_correct_the_models_choice_or_the_picks(run, options, wanted):
     assert (masks("m") == wanted).all()
 
 
+@pytest.mark.parametrize("options", ["pep", "ep", "epe", "pepe"])
+@pytest.mark.parametrize("number", ["", "1="])
+def test_points_count_in_the_order_in_which_they_are_typed(run, tracker, options, number):
+    names = {"p": "--point", "e": "--exclude"}
+    run("--masks m --pick 1 " + " ".join(f"{names[one]} {number}70,5" for one in options))
+    assert [one.exclude for one in tracker.followed[0][1:]] == [one == "e" for one in options]
+    assert masks("m")[0][5, 70] == (options[-1] == "p")
+
+
 def test_a_number_gives_a_correction_to_one_of_several_sentences(run):
     run("--masks m --point 2=70,5 --exclude 2=1:3,60", ["a dog", "a cat"])
     assert (masks("m/1") == LEFT).all() and (masks("m/2") == RIGHT & TOP).all()

@@ -11,7 +11,7 @@ import typer
 
 from losh.core.params.short_text_modes import Mode
 from losh.errors import UserError
-from losh.video_tool.commands.grouped_help import GroupedHelp, show_all
+from losh.video_tool.commands.grouped_help import TYPED, GroupedHelp, show_all
 from losh.video_tool.predict import settings
 from losh.video_tool.predict.settings import Settings
 
@@ -51,6 +51,7 @@ Chunk = Annotated[int | None, Network(help="frames at once")]
 
 @app.command(cls=GroupedHelp)
 def predict(
+    ctx: typer.Context,
     clip: Annotated[Path, typer.Argument()],
     sentences: Annotated[list[str] | None, typer.Argument()] = None,
     out: Annotated[
@@ -212,7 +213,8 @@ def predict(
     from losh.video_tool.predict.predict import Request
 
     texts, shorts = _as_typed(sentences), _as_typed(short) or None
-    corrections = parse_corrections(len(texts), pick or (), box or (), point or (), exclude or ())
+    parts = pick or (), box or (), point or (), exclude or ()
+    corrections = parse_corrections(len(texts), *parts, ctx.meta[TYPED])
     files = OutputPaths(
         out, masks, rle, scores, overwrite, candidates, matte, cutout, coco, yolo, dataset
     )

@@ -7,10 +7,18 @@ import typer
 from typer.core import TyperCommand
 
 SHOW_ALL = "losh.help_all"
+TYPED = "losh.typed"
+"""In a context's `meta`: the options in the order of the command line, with their repeats."""
 
 
 class GroupedHelp(TyperCommand):
     """--help explains the options without a `rich_help_panel` and only names the others."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Also note `TYPED`, since each option gets only its own values."""
+        _, _, typed = self.make_parser(ctx).parse_args([*args])
+        ctx.meta[TYPED] = [param.opts[0] for param in typed]
+        return super().parse_args(ctx, args)
 
     def format_options(self, ctx: Any, formatter: Any) -> None:
         """Write the common options, then the groups."""

@@ -123,11 +123,15 @@ def parse_corrections(
     boxes: Sequence[str],
     points: Sequence[str] = (),
     excluded: Sequence[str] = (),
+    order: Sequence[str] = (),
 ) -> list[Correction | None]:
     """Return the corrections of `count` sentences from --pick, --box, --point and --exclude.
 
     With one sentence all values are its own. With several, "2=VALUE" is the second one's, and
     values without a number go to the sentences in their order.
+
+    Args:
+        order: the options as they were typed. Of two points that disagree, the later one wins.
 
     Raises:
         UserError: a value is malformed, or belongs to no sentence.
@@ -139,10 +143,22 @@ def parse_corrections(
         "--exclude": (excluded, lambda text: _point("--exclude", text)),
     }
     found: list[list[Part]] = [[] for _ in range(count)]
-    for option, (values, parse) in options.items():
-        for place, value in _by_sentence(option, values, count):
-            found[place] += [] if value == AUTO else parse(value)
-    return [tuple(dict.fromkeys(parts)) or None for parts in found]
+    left = {name: _by_sentence(name, values, count) for name, (values, _) in options.items()}
+    turns = [option for option in order if option in ("--point", "--exclude")]
+    turns = turns or ["--point"] * len(points) + ["--exclude"] * len(excluded)
+    for option in ["--pick"] * len(picks) + ["--box"] * len(boxes) + turns:
+        place, value = left[option].pop(0)
+        found[place] += [] if value == AUTO else options[option][1](value)
+    return [without_repeats(parts) or None for parts in found]
+
+
+def without_repeats(parts: Sequence[Part]) -> Correction:
+    """Keep each number once. A repeated box or point stays, unless nothing came between."""
+    return tuple(
+        part
+        for i, part in enumerate(parts)
+        if part not in (parts[:i] if isinstance(part, int) else parts[:i][-1:])
+    )
 
 
 def _by_sentence(option: str, values: Sequence[str], count: int) -> list[tuple[int, str]]:
@@ -160,7 +176,8 @@ def _by_sentence(option: str, values: Sequence[str], count: int) -> list[tuple[i
             f"the numbers of sentences ({count}) and of {option} ({len(plain)}) differ",
             f"Name the sentence, as in `{option} 2={plain[0]}`, or give it once for each sentence",
         )
-    return [*((place % count, value) for place, value in enumerate(plain)), *named]
+    numbered, unnumbered = iter(named), ((i % count, value) for i, value in enumerate(plain))
+    return [next(numbered if SENTENCE.fullmatch(value) else unnumbered) for value in values]
 
 
 def _numbers(text: str) -> list[Part]:
