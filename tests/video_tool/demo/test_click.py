@@ -257,6 +257,83 @@ def test_files_stay_while_the_visitor_works_and_all_go_afterwards(
         says(page, "other.mp4 has expired")
 
 
+def test_a_click_on_the_pixel_of_an_earlier_one_counts(page):
+    mask_it(page)
+    for count, mode in enumerate(["adds", "removes", "adds", "removes"], 1):
+        press(page, mode, 60, 16)
+        assert mask_after(page, f"{count} point")[16, 60] == (mode == "adds")
+    page.click("#undo")
+    assert mask_after(page, "3 points")[16, 60]
+
+
+def test_a_candidate_that_is_added_after_a_point_removed_it_comes_back(page):
+    mask_it(page)
+    click(page, "removes", 60, 48)
+    assert (mask_after(page, "1 point") == LEFT & TOP).all()
+    page.locator("#join input").check()
+    page.locator("#candidates img").nth(1).click()
+    assert mask_after(page, "candidates 1, 2")[48, 60]
+
+
+def test_a_frame_beyond_the_clip_gives_no_error(page, tmp_path, capfd):
+    mask_it(page)
+    with redrawn(page):
+        page.locator(SLIDER).fill("5")
+    upload(page, other_clip(tmp_path, 2))
+    says(page, "to mask other.mp4")
+    mask_it(page)
+    assert page.locator(SLIDER).input_value() == "0"
+    page.set_default_timeout(20_000)
+    with redrawn(page):
+        page.locator(SLIDER).fill("17")
+    assert not page.locator(".toast-body").count() and "Traceback" not in capfd.readouterr().err
+
+
+def test_the_page_says_that_a_box_replaces_the_candidate(page):
+    mask_it(page)
+    assert "replaces" in page.locator("#mode").inner_text()
+    click(page, "draws a box", 70, 50)
+    click(page, "draws a box", 50, 10)
+    says(page, "1 box")
+    said = page.locator("#message").inner_text()
+    assert "replaces" in said and "Undo" in said and "candidate 1" not in said
+
+
+def test_no_edit_of_the_sentence_loses_the_corrections(page, tracker):
+    mask_it(page, "the red square")
+    click(page, "removes", 20, 48)
+    for sentence in ("The red square.", " the RED  square!", '"the red, square"'):
+        exported(page, "COCO")
+        says(page, "wrote")
+        page.locator(LONG).fill(sentence)
+        page.locator(LONG).press("Enter")
+        assert (mask_after(page, "candidate 1") == LEFT & TOP).all() and tracker.searches == 1
+    for sentence in ("the blue square", "the green square"):
+        page.locator(LONG).fill(sentence)
+        page.click("#run")
+        assert (mask_after(page, sentence) == LEFT).all()
+    says(page, '"Undo" returns to "the red square"')
+    page.click("#undo")
+    assert (mask_after(page, "1 point") == LEFT & TOP).all()
+    press(page, "adds", 60, 16)
+    says(page, "2 points")
+
+
+def test_enter_in_the_short_text_masks_and_an_empty_export_is_named(page):
+    page.set_default_timeout(20_000)
+    page.locator(LONG).fill("a unicorn")
+    page.locator(SHORT).press("Enter")
+    says(page, "nothing fits")
+    exported(page, "COCO")
+    says(page, "empty in every frame")
+
+
+def test_the_page_advises_no_option_of_the_command_line(page):
+    mask_it(page, "the background")
+    said = page.locator("#message").inner_text()
+    assert "everything except" in said and "--invert" not in said
+
+
 def test_clicks_act_on_the_shown_mask_of_an_inverse(page):
     mask_it(page, "everything except the square")
     assert (mask_after(page, "candidate 1 of 2") == RIGHT).all()

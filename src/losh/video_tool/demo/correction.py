@@ -15,19 +15,21 @@ from losh.core.media.drawing import overlay
 from losh.core.media.masks import area, decode
 from losh.core.media.resizing import resize_mask
 from losh.errors import UserError
+from losh.video_tool.candidates.candidate import Candidate
 from losh.video_tool.demo.masking import stored_masks
 from losh.video_tool.demo.session import NO_MASKS, Search
 from losh.video_tool.predict.candidate_picture import draw_tiles
 from losh.video_tool.predict.clips import Clip
-from losh.video_tool.predict.corrections import Correction
+from losh.video_tool.predict.corrections import Correction, Part, without_repeats
 from losh.video_tool.predict.video import COLOURS
 from losh.video_tool.pretrained.prompts import Prompt
 
 ADD, REMOVE, BOX, ANEW = "adds", "removes", "draws a box", "selects another object"
 JOIN = {False: "Add it to the mask", True: "Leave it out too"}
 HINT = {
-    False: "A box takes two clicks, on opposite corners.",
-    True: "A box (two clicks, on opposite corners) and another object are left out of the mask.",
+    False: "A box takes two clicks, on opposite corners. It replaces the candidate's mask.",
+    True: "A box (two clicks, on opposite corners) or another object is left out in place of the "
+    "candidate.",
 }
 """Both by `Search.is_inverse`."""
 BACK_TO_ADD = f"""(...given) => {{
@@ -67,7 +69,9 @@ class CorrectionPanel:
                 )
                 self.join = gr.Checkbox(label=JOIN[False], elem_id="join")
             with gr.Column():
-                gr.Markdown("**Wrong outline?** Click in any frame. The clicks add up.")
+                gr.Markdown(
+                    "**Wrong outline?** Click in any frame. Points add up; the newest wins."
+                )
                 self.frame = gr.Image(
                     show_label=False, format="jpeg", buttons=[], interactive=False, elem_id="frame"
                 )
@@ -102,7 +106,8 @@ class CorrectionPanel:
 
     def cleared(self) -> Values:
         """Return the components' values without a search."""
-        return {self.gallery: gr.Gallery([], selected_index=None)} | self._redrawn(None)
+        empty = {self.gallery: gr.Gallery([], selected_index=None), self.slider: 0}
+        return empty | self._redrawn(None)
 
     def connect(
         self,
@@ -123,7 +128,7 @@ class CorrectionPanel:
             try:
                 if all(isinstance(part, Prompt) and part.exclude for part in parts):
                     raise UserError("there is no object to correct", "Click the object first")
-                search = track(search, tuple(dict.fromkeys(parts)), progress)
+                search = track(search, without_repeats(parts), progress)
                 values = show(search) | self._redrawn(search)
                 # A candidate may be out of sight in this frame.
                 seen = t if isinstance(parts[-1], Prompt) else _frame_with_mask(search, t)
@@ -137,6 +142,9 @@ class CorrectionPanel:
             if search is None:
                 return fail(UserError(*NO_MASKS), "")
             kept = search.results[-1].parts if join else ()
+            assert search.ranking is not None
+            picked = search.ranking.options[click.index]
+            kept = tuple(part for part in kept if not _removes_from(part, picked))
             return correct(search, (*kept, click.index + 1), t, progress)
 
         def point(
@@ -161,9 +169,11 @@ class CorrectionPanel:
                 return fail(UserError(*NO_MASKS), "")
             if search.corner:
                 return self._redrawn(replace(search, corner=None))
-            search = replace(search, results=search.results[:-1] or search.results)
             unselected = {self.gallery: gr.Gallery(selected_index=None)}
             try:
+                if (before := search.before) and len(search.results) == 1:
+                    return show(before) | self.after_search(before, self.open_clip(before.path))
+                search = replace(search, results=search.results[:-1] or search.results)
                 return show(search) | self._redrawn(search) | unselected
             except UserError as error:
                 return fail(error, search.path)
@@ -179,6 +189,7 @@ class CorrectionPanel:
             [self.search, self.slider],
             [self.frame, self.shown_frame],
             trigger_mode="always_last",
+            preprocess=False,  # Gradio would refuse a number that is typed, or of a longer clip
             show_progress="hidden",
             api_visibility="private",
         )
@@ -200,9 +211,24 @@ class CorrectionPanel:
         image = overlay(next(clip.frames(t)).image, mask, COLOURS[0], 0.3)
         for part in (*search.results[-1].parts, search.corner):
             if isinstance(part, Prompt) and part.frame == t:
+                if part.point and part is not search.corner:
+                    is_masked = mask[int(part.point[1]), int(part.point[0])]
+                    if is_masked != (part.exclude == search.is_inverse):
+                        continue  # a newer click has overruled it
                 colour = GREEN if part.exclude == search.is_inverse else RED
                 _mark(image, part, WHITE if part is search.corner else colour)
         return {self.frame: image, self.shown_frame: t}
+
+
+def _removes_from(part: Part, candidate: Candidate) -> bool:
+    """Whether a part is a point that excludes, on a candidate as it is in the nearest key frame."""
+    if not (isinstance(part, Prompt) and part.exclude and part.point):
+        return False
+    known = {one.frame: one.mask for one in candidate.prompts} | {
+        t: mask for t, mask in enumerate(candidate.masks) if mask
+    }
+    mask = known.get(min(known, key=lambda t: abs(t - part.frame), default=0))
+    return bool(mask and decode(mask)[int(part.point[1]), int(part.point[0])])
 
 
 def _frame_with_mask(search: Search, shown: int | None = None) -> int:

@@ -14,12 +14,13 @@ import pandas as pd
 
 from losh.core.media.decoding import VideoDecoder
 from losh.core.media.drawing import overlay
-from losh.core.media.masks import Rle
+from losh.core.media.masks import Rle, area
 from losh.core.media.resizing import resize_frame
+from losh.core.runtime.files import exists
 from losh.errors import UserError
 from losh.video_tool.predict.clips import PLAYABLE, Clip, VideoFile
 from losh.video_tool.predict.corrections import Choice
-from losh.video_tool.predict.inverse import Subjects
+from losh.video_tool.predict.inverse import SAY_WHAT, Subjects
 from losh.video_tool.predict.job import Job
 from losh.video_tool.predict.masked import MaskedFrame
 from losh.video_tool.predict.model import Model
@@ -42,6 +43,7 @@ FORMATS = {
 """Label -> the field of OutputPaths, and the file; one without an ending is a zipped folder."""
 IN_BROWSERS = {(".mp4", "h264"), (".webm", "vp8"), (".webm", "vp9")}
 """The endings and codecs of the files that all browsers play."""
+SAY_EXCEPT = 'to choose what is left out, write "everything except the car"'
 
 
 def open_upload(path: Path, max_seconds: float, max_side: int | None) -> VideoFile:
@@ -50,7 +52,7 @@ def open_upload(path: Path, max_seconds: float, max_side: int | None) -> VideoFi
     Raises:
         UserError: it has expired, or is no video, too long or too large.
     """
-    if not path.exists():
+    if not exists(path):
         raise UserError(f"{path.name} has expired after an idle hour", "Upload it again")
     try:
         clip = VideoFile(path, max_seconds)
@@ -144,11 +146,23 @@ def mask_clip(
         summary = write_stream(job, subjects.apply(stream), files, watch)
     shutil.make_archive(str(folder / "masks"), "zip", masks)
     shutil.rmtree(masks)
-    warnings = [*subjects.lines, *warnings_about(subjects.searched, model)]
-    chosen = [choice.describe(subjects.searched[0], "a click on it takes it")] if choice else []
+    lines = [line.replace(SAY_WHAT, SAY_EXCEPT) for line in subjects.lines]
+    warnings = [*lines, *warnings_about(subjects.searched, model)]
+    chosen = _described(choice, subjects.searched[0]) if choice else []
     masked = f"masked {summary.frames} frame{'s' * (summary.frames != 1)}"
     notes = [masked, *chosen, *warnings, *summary.notes]
     return notes, pd.DataFrame(rows)
+
+
+def _described(choice: Choice, sentence: str) -> list[str]:
+    """Say what was tracked, and what a box has taken the place of."""
+    lines = [choice.describe(sentence, "a click on it takes it")]
+    if not (choice.chosen and any(prompt.box for prompt in choice.prompts)):
+        return lines
+    if len(choice.chosen) > 1:
+        return [*lines, 'a box replaces the nearest candidate; "Undo" brings it back']
+    boxed = replace(choice, chosen=()).describe(sentence)
+    return [boxed, 'a box replaces the candidate; "Undo" brings it back']
 
 
 def stored(folder: Path, name: str = "masks") -> dict[str, Any]:
@@ -189,4 +203,7 @@ def export(
         archive = shutil.make_archive(str(path), "zip", path)
         shutil.rmtree(path)
         path = Path(archive)
-    return path, [note.partition("; --class")[0] for note in job.notes]  # the page has no options
+    notes = [note.partition("; --class")[0] for note in job.notes]  # the page has no options
+    if not any(area(row["masks"][0]) for row in rows):
+        notes.append(f"the mask is empty in every frame{', so all is kept' * invert}")
+    return path, notes

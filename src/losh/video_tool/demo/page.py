@@ -37,6 +37,8 @@ CSS = """
 /* Trimming in the browser fetches its code from the network. */
 #clip button[aria-label^="Trim video"] {display: none}
 #short ::placeholder {color: var(--body-text-color); opacity: .7}
+.gradio-container .info-text {color: var(--body-text-color); opacity: .8}
+#candidates .grid-wrap {max-height: none; overflow: visible}
 /* Messages and progress stay in sight of every button. */
 .gradio-container {overflow: clip !important}
 #message {position: sticky; bottom: 0; z-index: 100; background: var(--background-fill-secondary)}
@@ -81,6 +83,8 @@ def build_page(
 
     def keep(*owners: Search | Upload | None) -> None:
         storage.keep(path for one in owners if one for path in one.files)
+        if earlier := [one.before for one in owners if isinstance(one, Search) and one.before]:
+            keep(*earlier)
 
     def keeping(files: list[Path], progress: Any) -> Any:
         """Show the progress of a block, during which these files do not expire."""
@@ -119,6 +123,8 @@ def build_page(
         """Return the components' values for a search's last result."""
         _, folder, notes, table = search.results[-1]
         stored(folder)  # an undone step may lead to a result that is gone
+        if search.before and len(search.results) == 1:
+            notes = [*notes, f'"Undo" returns to "{search.before.sentence}" and its corrections']
         files = [str(folder / name) for name in ("overlay.mp4", "streams.mp4", "masks.zip")]
         values = _html(notes, search.path), *files, table.drop_duplicates("seconds"), table, None
         return dict(zip(outputs, values, strict=True)) | {state: search}
@@ -145,6 +151,9 @@ def build_page(
             with keeping(given.files, progress):
                 (ranking,) = rank(model.corrector(), video, expressions)
             search = replace(search, ranking=ranking, is_inverse=bool(subjects.inverted))
+            search = replace(
+                search, before=last.corrected if last and last.path == given.path else None
+            )
             chosen = tuple(range(1, len(ranking.chosen) + 1))
             search = track(search, chosen, progress)
             return show(search) | panel.after_search(search, video)
@@ -153,7 +162,8 @@ def build_page(
 
     def fail(error: UserError, path: str) -> dict[Any, Any]:
         if "losh.load" in str(error):  # the page cannot take another model
-            error = UserError(error.what, f"For any video, start `losh demo --model {READY_MODEL}`")
+            what = error.what.replace("no model was named, and the one", "the model that was")
+            error = UserError(what, f"For any video, start `losh demo --model {READY_MODEL}`")
         return {message: _html([str(error)], path, "error")}
 
     def save(
@@ -258,7 +268,12 @@ def build_page(
             taken = [source, clip, *event["outputs"]]
             sent.upload(take, [sent, state], taken, show_progress="full", **in_turn)
         gr.on([form.change, invert.change], lambda: None, outputs=exported, **silently)
-        gr.on([start.click, sentence.submit], run, [state, source, sentence, short], **event)
+        gr.on(
+            [start.click, sentence.submit, short.submit],
+            run,
+            [state, source, sentence, short],
+            **event,
+        )
         write.click(save, [state, form, invert], [message, exported], **in_turn)
         actions = [
             start.click,

@@ -1,11 +1,13 @@
 """What the demo remembers of one visitor."""
 
+import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
 import pandas as pd
 
+from losh.core.runtime.files import exists
 from losh.video_tool.candidates.candidate import Ranking
 from losh.video_tool.predict.corrections import Correction
 from losh.video_tool.pretrained.prompts import Prompt
@@ -52,13 +54,32 @@ class Search:
     """Whether the mask is all but the tracked object, as of "everything except the man"."""
     corner: Prompt | None = None
     """The first click of a box."""
+    before: Search | None = None
+    """The last corrected search of this clip, to which "Undo" returns in the end."""
 
     @property
     def files(self) -> list[Path]:
         """What it has on the server."""
         return [Path(self.path), *(result.folder for result in self.results)]
 
+    @property
+    def corrected(self) -> Search | None:
+        """Itself if it has corrections, or else `before`."""
+        return self if len(self.results) > 1 else self.before
+
     def answers(self, request: "Search") -> bool:
-        """Whether it is of that clip and those texts, and still has its files."""
-        asked = [(one.path, one.sentence.split(), one.short.split()) for one in (self, request)]
-        return asked[0] == asked[1] and all(map(Path.exists, self.files))
+        """Whether it is of that clip and those texts, and still has its files.
+
+        Its corrections are worth more than a search with other capitals or punctuation.
+        """
+        words = _words if self.corrected is self else str.split
+        # Any edit of the sentence empties the field of the short text.
+        is_emptied = self.corrected is self and self.sentence != request.sentence
+        short = request.short or (self.short if is_emptied else "")
+        asked = request.path, words(request.sentence), words(short)
+        is_same = asked == (self.path, words(self.sentence), words(self.short))
+        return is_same and all(map(exists, self.files))
+
+
+def _words(text: str) -> list[str]:
+    return re.findall(r"\w+", text.casefold())
