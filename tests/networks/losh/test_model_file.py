@@ -1,5 +1,6 @@
 """Building a model, and our model file: whole, deterministic, refused with reasons."""
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -18,7 +19,13 @@ from safetensors.torch import load_file, save_file
 
 from losh.core.configuration import load_params
 from losh.errors import UserError
-from losh.networks.losh.checkpoint import build_model, load_model, pipeline_class, save_model
+from losh.networks.losh.checkpoint import (
+    build_model,
+    load_model,
+    pipeline_class,
+    read_model_file,
+    save_model,
+)
 from losh.train.criterion import Criterion
 
 CONFIG = {"model": MODEL, "pipeline": MTTR, "window": 4, "classes": ["a"]}
@@ -87,3 +94,24 @@ def test_a_missing_tokenizer_is_named(tmp_path: Path) -> None:
     save_model(tmp_path / "m", small_model(), config)
     with pytest.raises(UserError, match=r"text_encoder: .*gone"):
         load_model(tmp_path / "m")
+
+
+def test_a_copy_over_the_file_changes_no_loaded_weight(tmp_path: Path) -> None:
+    for seed, name in enumerate("ab"):
+        save_model(tmp_path / name, small_model(seed), CONFIG)
+    loaded, _ = load_model(tmp_path / "a", tokenizer=False)
+    _, read = read_model_file(tmp_path / "a")
+    shutil.copyfile(tmp_path / "b", tmp_path / "a")
+    for weights in (loaded.state_dict(), read):
+        torch.testing.assert_close(weights, small_model(0).state_dict())
+
+
+def test_a_file_that_is_replaced_while_it_loads_is_refused(tmp_path: Path, monkeypatch) -> None:
+    for seed, name in enumerate("ab"):
+        save_model(tmp_path / name, small_model(seed), CONFIG | {"window": 1 + seed})
+    monkeypatch.setattr(
+        "losh.networks.losh.checkpoint.match_cross_blocks",
+        lambda *_: shutil.copyfile(tmp_path / "b", tmp_path / "a"),
+    )
+    with pytest.raises(UserError, match="replaced"):
+        load_model(tmp_path / "a", tokenizer=False)

@@ -9,6 +9,7 @@ DINOv2 and SigLIP are the exception: the file only names them, with a commit or 
 A user's base is built by its own code, which may fetch more.
 """
 
+import json
 from functools import partial
 from importlib import import_module
 from pathlib import Path
@@ -159,16 +160,19 @@ def save_model(
     write_stored(path, model, whole, weights)
 
 
-def read_model_file(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
+def read_model_file(
+    path: Path, weights: bool = True, mapped: bool = False
+) -> tuple[dict[str, Any], dict[str, Tensor]]:
     """Return the configuration and the weights of a model file, without building a model.
 
     Args:
         weights: False: the configuration alone, which takes no time.
+        mapped: the weights take no memory until they are read, but change with the file.
 
     Raises:
         UserError: a missing file, one that is not a LoSh model file, or one of a newer format.
     """
-    config, state = read_stored(path, weights)
+    config, state = read_stored(path, weights, mapped)
     return translate_config(config), _uncompiled(state)
 
 
@@ -188,7 +192,7 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
         UserError: a missing file, one that is not a LoSh model file, one whose weights do not fit
             its own configuration, or no tokenizer.
     """
-    config, state = read_model_file(path)
+    config, state = read_model_file(path, mapped=True)
     if CHOOSES_FOR in config:
         raise UserError(
             f"{path} chooses among the candidates of {config[CHOOSES_FOR]}, and reads no frames",
@@ -205,17 +209,19 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
         require_filled(path, state, partial(model_from, config))
     model = model_from(config)
     match_cross_blocks(model, state)
-    built, state = model.state_dict(keep_vars=True), _named_as_in(model, state)
-    faults = misfits(built, state)
-    if faults:
+    if faults := misfits(model.state_dict(keep_vars=True), _named_as_in(model, state)):
         raise UserError(
             f"{path}: weights do not fit the configuration in it: {few_of(faults)}",
             "If the network's code has changed, use the code that trained it, or fine-tune it by "
             "train.start_from and train.start_without. Otherwise restore the file",
         )
-    # Assigning spares a copy, but would change which layers share a weight.
-    assign = all(len({*map(id, one.values())}) == len(one) for one in (built, state))
-    model.load_state_dict({k: x.to(built[k].dtype) for k, x in state.items()}, assign=assign)
+    if _fill(model, state):
+        # Weights that stay mapped would change with the file. Only now are they read for good,
+        # since the random ones have left the memory.
+        now, state = read_model_file(path)
+        if json.dumps(now) != json.dumps(config):  # as text, since NaN equals nothing
+            raise UserError(f"{path} was replaced while it was loaded", "Run the command again")
+        _fill(model, state)
     encoder, origins = model.text_encoder, config.get(ORIGINS, {})
     model.base.backbone.origin = origins.get("backbone")
     encoder.origin = origins.get("text_encoder")
@@ -223,6 +229,17 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
     if tokenizer and not isinstance(encoder, FrozenText | OwnTextEncoder):
         _load_tokenizer(path, encoder, config["model"]["text_encoder"])
     return model.eval(), config
+
+
+def _fill(model: LoSh, state: dict[str, Tensor], may_assign: bool = True) -> bool:
+    """Give a model the weights of `read_model_file`; return whether it shares their memory."""
+    built, state = model.state_dict(keep_vars=True), _named_as_in(model, state)
+    # Assigning spares a copy, but would change which layers share a weight.
+    assign = may_assign and all(len({*map(id, x.values())}) == len(x) for x in (built, state))
+    if assign:
+        state = {name: x.to(built[name].dtype) for name, x in state.items()}
+    model.load_state_dict(state, assign=assign)
+    return assign
 
 
 def _load_tokenizer(path: Path, encoder: TextEncoder, name: str) -> None:

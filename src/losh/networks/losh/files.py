@@ -70,7 +70,9 @@ def _aliases(weights: dict[str, Tensor]) -> dict[str, str]:
     return {name: other for name, other in stored.items() if other != name}
 
 
-def read_stored(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
+def read_stored(
+    path: Path, weights: bool = True, mapped: bool = False
+) -> tuple[dict[str, Any], dict[str, Tensor]]:
     """Return a file's configuration as it was written, and its weights; see `read_model_file`."""
     if not path.is_file():
         note_read(path)  # it counts once it appears
@@ -80,13 +82,15 @@ def read_stored(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[
     if first == b"{" and length < path.stat().st_size:  # else it is no safetensors file
         check_size(f"the header of {path}", length, MAX_BYTES)
     try:
-        with safe_open(path, "pt") as file:
+        with safe_open(path, "pt", backend="mmap" if mapped else "pread") as file:
             if METADATA not in (file.metadata() or {}):
                 raise UserError(f"{path} is not a LoSh model file (only weights)", OWN_WEIGHTS)
             config = config_in(file, path)
             if config.get("format", FORMAT) > FORMAT:
                 raise UserError(f"{path} has the newer format {config['format']}", "Upgrade LoSh")
-            state = {name: file.get_tensor(name) for name in list(file.keys()) if weights}
+            read = ((name, file.get_tensor(name)) for name in list(file.keys()) if weights)
+            # A clone is aligned alike in every run; the last bits of a product can depend on that.
+            state = {name: x if mapped else x.clone() for name, x in read}
             aliases = config.pop(_ALIASES, {})
             state |= {name: state[stored] for name, stored in aliases.items() if weights}
     except (SafetensorError, KeyError, AttributeError, TypeError, ValueError) as error:
