@@ -78,7 +78,7 @@ def named_files(params: Params) -> Iterator[NamedFile]:
         yield NamedFile(
             "train.start_from",
             source,
-            ("evaluate",) if params.train.start.masks else ("train",),
+            ("train", "evaluate") if params.train.start.masks else ("train",),
             advice,
             is_masks=bool(params.train.start.masks),
         )

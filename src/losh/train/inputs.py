@@ -12,9 +12,11 @@ from safetensors.torch import save_file
 
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
+from losh.core.reuse.digests import files_below, remembered
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.files import atomic_write, link, write_json
 from losh.core.runtime.hashes import sha256_of
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.tensor_files import load_tensors
 from losh.data.clips.samples import Sample, build_samples, protocol_of, read_expressions
 from losh.data.train_data import TrainingPart
@@ -187,22 +189,25 @@ def _load_features(path: Path) -> dict[str, SentenceFeatures]:
     }
 
 
-def take_model(params: Params, out: Path, metrics: Path) -> dict[str, Any]:
+def take_model(params: Params, out: Path, metrics: Path, scratch: Path = SCRATCH) -> dict[str, Any]:
     """Copy the model of `train.start_from` to `out`, as a training of 0 epochs; return the summary.
 
-    For a zero-shot model or given masks the file holds only the name.
+    For a zero-shot model or given masks the file holds only the name, and the masks' digest.
 
     Raises:
         UserError: it is not a model file, or one of another base pipeline.
     """
     start = params.train.start
     if path := start.file:
-        require_base(path, read_model_file(path)[0], params.model.base)
+        require_base(path, read_model_file(path, weights=False)[0], params.model.base)
     with atomic_write(out / "model.safetensors") as part:
         if path:
             shutil.copyfile(path, part)  # not a link: DVC protects its outputs
         else:
             masks = {"path": start.name, "whole_videos": bool(params.train.fallback)}
+            if start.masks:
+                with remembered(start.masks, scratch) as digests:
+                    masks["digest"] = digests.of(files_below(start.masks, ["."]))
             named = {GIVEN_MASKS: masks} if start.masks else {"zero_shot_model": start.zero_shot}
             config = {"format": FORMAT, **named}
             save_file({}, part, {METADATA: json.dumps(config)})

@@ -65,7 +65,7 @@ def train(
     if params.train.epochs == 0:
         is_main = os.environ.get("RANK", "0") == "0"
         record_left_out([], root, out)
-        return take_model(params, out, metrics) if is_main else {}
+        return take_model(params, out, metrics, scratch) if is_main else {}
     folder, processes = RunFolder(params, root, scratch), start()
     try:
         processes.try_exchange()
