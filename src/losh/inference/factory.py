@@ -34,8 +34,8 @@ def make_segmenter(model: str | Path, device: torch.device, options: Options) ->
 
 
 def load_segmenter(path: Path, device: torch.device, options: Options) -> NetworkSegmenter:
-    """Load the trained network of a model file."""
-    network, config = load_model(path)
+    """Load the trained network of a model file; a UserError if this code computes another."""
+    network, config = load_model(path, same_code=True)
     return network_segmenter(network.to(device), config, device, options)
 
 

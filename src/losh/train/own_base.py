@@ -66,7 +66,7 @@ def reloaded(model: LoSh, config: dict[str, Any], folder: Path) -> LoSh:
     """Write a model file below `folder`, and return the network that it loads as."""
     folder.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(dir=folder, ignore_cleanup_errors=True) as temporary:
-        save_model(path := Path(temporary, "model.safetensors"), model, config)
+        save_model(path := Path(temporary, "model.safetensors"), model, config, probe=False)
         try:
             return load_model(path)[0]
         except UserError as error:  # its advice is for a file that the user has kept

@@ -66,6 +66,8 @@ def train(
         is_main = os.environ.get("RANK", "0") == "0"
         record_left_out([], root, out)
         return take_model(params, out, metrics, scratch) if is_main else {}
+    # A save sets the threads, which ends MKL's own choice of them. All steps must compute alike.
+    torch.set_num_threads(torch.get_num_threads())
     folder, processes = RunFolder(params, root, scratch), start()
     try:
         processes.try_exchange()

@@ -218,7 +218,8 @@ def import_checkpoint(
     model, config = _converted(source, text_encoder, **given)
     if not overwrite:
         _refuse_to_lose(out, lambda path: read_model_file(path)[1], model.state_dict())
-    save_model(out, model, config)
+    # This code did not train it, and a probe's last digits would differ between machines.
+    save_model(out, model, config, probe=False)
     imported, sections = config["imported"], config["model"]
     sizes = [f"window {config['window']}{'' if 'window' in imported else ' (assumed)'}"]
     sizes += [f"{name} {config[name]}" for name in SIDES]
@@ -246,7 +247,7 @@ def import_for_scoring(source: Path, kind: str, out: Path, params: Params | None
         options = _options_of(read_model_file(beside, weights=False)[0])
     model, config = _converted(source, **options)
     sides_on(config, kind, params.evaluate if params else None)
-    save_model(out, model, config)  # the workflow's bytes, so that both share their masks
+    save_model(out, model, config, probe=False)  # the workflow's bytes: both share their masks
 
 
 def _converted(

@@ -41,12 +41,14 @@ from losh.networks.losh.frozen_text import FrozenText
 from losh.networks.losh.header import (
     CHOOSES_FOR,
     ORIGINS,
+    PROBE,
     TEXT_CONFIG,
     TOKENIZER,
     require_base_code,
 )
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.own_encoders import OwnTextEncoder
+from losh.networks.losh.probe import computes_otherwise, record_of
 from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.named import identities
 
@@ -137,7 +139,11 @@ def require_same_encoders(config: dict[str, Any], params: ModelParams) -> None:
 
 
 def save_model(
-    path: Path, model: LoSh, config: dict[str, Any], weights: dict[str, Tensor] | None = None
+    path: Path,
+    model: LoSh,
+    config: dict[str, Any],
+    weights: dict[str, Tensor] | None = None,
+    probe: bool = True,
 ) -> None:
     """Write the weights and the configuration that rebuilds them.
 
@@ -147,6 +153,7 @@ def save_model(
         config: JSON values; `config["model"]` is the `model` section of params.yaml, and
             `config["pipeline"]` that of the base pipeline.
         weights: written in place of the model's `state_dict`.
+        probe: record what this code computes with the weights, for `load_model` to compare.
     """
     encoder = model.text_encoder
     origins = {"backbone": model.base.backbone.origin, "text_encoder": encoder.origin}
@@ -157,7 +164,21 @@ def save_model(
     }
     whole = {**config, TEXT_CONFIG: text_config(encoder)}
     whole |= {key: value for key, value in optional.items() if value}
+    whole.pop(PROBE, None)
+    weights = model.state_dict() if weights is None else weights
+    state = _uncompiled(weights)
+    # Not `model` itself: its device, precision, hooks and wrappers are no part of the file.
+    if probe and (record := record_of(partial(_rebuilt, whole, state), state)):
+        whole[PROBE] = record
     write_stored(path, model, whole, weights)
+
+
+def _rebuilt(config: dict[str, Any], state: dict[str, Tensor]) -> LoSh:
+    """Build a model in eval mode, with copies of the weights and without a tokenizer."""
+    model = model_from(config)
+    match_cross_blocks(model, state)
+    _fill(model, state, may_assign=False)
+    return model.eval()
 
 
 def read_model_file(
@@ -182,15 +203,18 @@ def _named_as_in(model: nn.Module, state: dict[str, Tensor]) -> dict[str, Tensor
     return {names.get(name, name): x for name, x in state.items()}
 
 
-def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]]:
+def load_model(
+    path: Path, tokenizer: bool = True, same_code: bool = False
+) -> tuple[LoSh, dict[str, Any]]:
     """Rebuild a model, on the CPU and in eval mode, with the configuration it was saved with.
 
     Args:
         tokenizer: also load the text encoder's tokenizer.
+        same_code: refuse a network that computes something else than when it was saved.
 
     Raises:
         UserError: a missing file, one that is not a LoSh model file, one whose weights do not fit
-            its own configuration, or no tokenizer.
+            its own configuration, no tokenizer, or see `same_code`.
     """
     config, state = read_model_file(path, mapped=True)
     if CHOOSES_FOR in config:
@@ -222,6 +246,15 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
         if json.dumps(now) != json.dumps(config):  # as text, since NaN equals nothing
             raise UserError(f"{path} was replaced while it was loaded", "Run the command again")
         _fill(model, state)
+    # A pass through a user's network may leave a state in it, or meet tensors that it drew.
+    probed = partial(_rebuilt, config, state) if params.has_own_base else model.eval
+    record = config.pop(PROBE, None)
+    if same_code and record and computes_otherwise(record, probed, state):
+        raise UserError(
+            f"{path} was saved by code whose network computes something else with these weights",
+            "Score its run by `losh score --model NAME`, or check out the code that trained it. To "
+            "adapt it to this code, train with it as train.start_from",
+        )
     encoder, origins = model.text_encoder, config.get(ORIGINS, {})
     model.base.backbone.origin = origins.get("backbone")
     encoder.origin = origins.get("text_encoder")

@@ -34,11 +34,18 @@ TEXT_CONFIG = "text_encoder_config"
 """Hugging Face's configuration of the text encoder; empty for SigLIP, and None for a base's own."""
 ORIGINS = "origins"
 """The `origin` of `backbone` and `text_encoder`, where it is known."""
+PROBE = "probe"
+"""The network's output for a fixed input, see probe.py. Earlier and imported files lack it."""
 _DAMAGED = "It is damaged or was edited: restore the file"
 MAX_BYTES, MAX_VALUES = 100_000_000, 10_000_000
 """Of a header. The first is safetensors' own limit; large tokenizers take half of it."""
 _MOST_LAYERS, _MOST_PARTS = 1_000, 100_000
 """Of a text encoder's layers, and its labels and the like; transformers makes objects of each."""
+
+
+class _Probe(BaseModel, strict=True):
+    outputs: list[list[float]]
+    weights: int
 
 
 class _Header(BaseModel, strict=True):
@@ -57,6 +64,7 @@ class _Header(BaseModel, strict=True):
     frozen_encoders: dict[str, str] = {}
     imported: dict[str, Any] = {}
     origins: dict[str, str] = {}
+    probe: _Probe | None = None
     text_encoder_config: dict[str, Any] | None = None
 
     @field_validator("text_encoder_config")
