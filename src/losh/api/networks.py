@@ -1,7 +1,7 @@
 """Parameters, the network and its criterion for a plain loop, and the network's file."""
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -25,11 +25,12 @@ from losh.errors import UserError
 from losh.model_kinds import kind_of
 from losh.networks.backbones.weights import few_of, misfits
 from losh.networks.losh.checkpoint import COMPILED, load_model, save_model
-from losh.networks.losh.header import SHORT_TEXT_MODE
+from losh.networks.losh.header import SHORT_TEXT_MODE, learnt_by, learnt_entry
 from losh.networks.losh.losh import LoSh
 from losh.train.building import initial_network, model_config
 from losh.train.criterion import Criterion, learns_absence
 from losh.train.features.check import require_frozen_settings
+from losh.train.start_weights import start_file
 from losh.train.step import TrainingStep
 
 _WRAPPERS = DistributedDataParallel, nn.DataParallel, AveragedModel
@@ -52,6 +53,8 @@ class _Origin:
     """False after `load_network` without parameters."""
     datasets: dict[str, str] = field(default_factory=dict)
     """The name and kind of each dataset that has made training clips for it."""
+    footage: set[str] = field(default_factory=set)
+    """The digests of those clips' videos, and of those that its start has learnt from."""
 
 
 def load_params(
@@ -124,6 +127,7 @@ def _built(params: Params, keeps_fitting: bool = False) -> LoSh:
     network, notes = initial_network(params, keeps_fitting)
     for note in [*notes, *(f"warning: {risk}" for risk in risk_notes(params))]:
         print(note)
+    _origin(network).footage = learnt_by(start_file(params))
     return _described(network.train(), model_config(params, params.frames.window), has_params=True)
 
 
@@ -141,7 +145,9 @@ def load_network(path: str | Path, params: Params | None = None) -> LoSh:
     """
     file = model_file(Path(path))
     if params is None:
-        return _described(*load_model(file), has_params=False)
+        network, config = load_model(file)
+        _origin(network).footage = learnt_by(file)
+        return _described(network, config, has_params=False)
     return _built(_with_train(params, start_from=str(file.absolute())), keeps_fitting=True)
 
 
@@ -173,8 +179,13 @@ def build_criterion(params: Params, network: nn.Module) -> Criterion:
     return Criterion(network.base, options.losses, options.consistency, learns_absence(params))
 
 
-def record_training_data(params: Params, network: LoSh, datasets: dict[str, str]) -> None:
+def record_training_data(
+    params: Params, network: LoSh, datasets: dict[str, str], footage: Iterable[str] = ()
+) -> None:
     """Note for the network's file that these datasets (name -> kind) make its training clips.
+
+    Args:
+        footage: the digests of their videos.
 
     Raises:
         UserError: it was loaded without parameters, and its file describes other clips.
@@ -187,6 +198,7 @@ def record_training_data(params: Params, network: LoSh, datasets: dict[str, str]
                 raise UserError(what, _FINE_TUNE)
             _warn(what)  # a loop may train at several sizes
     origin.datasets |= datasets
+    origin.footage.update(footage)
 
 
 def save_network(network: nn.Module, path: str | Path) -> None:
@@ -202,7 +214,7 @@ def save_network(network: nn.Module, path: str | Path) -> None:
     config = config_of_network(network) | ({"datasets": origin.datasets} if origin.datasets else {})
     faults = misfits(origin.shapes or weights, weights)
     out = path.with_suffix(".unfit.safetensors") if faults else path
-    save_model(out, network, config, weights)
+    save_model(out, network, config | learnt_entry(origin.footage), weights)
     if faults:
         raise UserError(
             f"{path} would not load, since the network's layers were changed: {few_of(faults)}",

@@ -17,7 +17,7 @@ from losh.data.clips.samples import Sample, build_samples, group_samples, read_e
 from losh.errors import UserError
 from losh.inference.cached_features import UncachedSize, open_features
 from losh.train.building import clips_maker, read_samples
-from losh.train.inputs import folds_text
+from losh.train.inputs import folds_text, footage_of
 
 
 class TrainingClips(ClipSource, Dataset):
@@ -58,7 +58,7 @@ class TrainingClips(ClipSource, Dataset):
         self._clips: ClipDataset
         if split == "train":
             kinds = {one: params.datasets[one].kind for one in self.names}
-            record_training_data(params, network, kinds)
+            record_training_data(params, network, kinds, footage_of(self.samples, root))
             self._clips = clips_maker(options)(
                 root, groups, size, options.flip, options.augmentation, self._has_flow, cached
             )

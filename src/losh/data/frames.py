@@ -25,7 +25,13 @@ from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.parallel import WorkerRequirements
 from losh.core.runtime.progress import say_status
 from losh.data.datasets.reader import UNNAMED, DatasetReader, Video
-from losh.data.datasets.sources import MISSING, downloaded_videos, open_reader, video_versions
+from losh.data.datasets.sources import (
+    MISSING,
+    downloaded_videos,
+    footage_digests,
+    open_reader,
+    video_versions,
+)
 from losh.errors import UserError
 
 SHOWN = 10
@@ -94,8 +100,11 @@ def _extract(
             f"{raw} gave no video that can be read ({len(skipped)} skipped)",
             "Check the report of the download stage",
         )
+    stored = [video for video in videos if video.video in rows]
+    for name, digest in footage_digests(reader.root, stored, scratch).items():
+        rows[name]["footage"] = digest
     if reader.traits.is_edited:  # footage is replaced; `frames_digest` changes with params too
-        footage = [replace(video, mask_files=()) for video in videos if video.video in rows]
+        footage = [replace(video, mask_files=()) for video in stored]
         for name, digest in video_versions(reader.root, footage, scratch).items():
             rows[name]["source_digest"] = digest
     if not reader.traits.has_own_labels:

@@ -4,6 +4,7 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import torch
 
@@ -22,13 +23,15 @@ from losh.errors import NotFinite, some_of
 from losh.inference.cached_features import open_features
 from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import save_model
+from losh.networks.losh.header import learnt_by, learnt_entry
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import size_of
 from losh.train.building import clips_maker, initial_network, input_size, model_config, read_samples
 from losh.train.criterion import Counts, Criterion, learns_absence
-from losh.train.inputs import read_sentences, text_cache
+from losh.train.inputs import footage_of, read_sentences, text_cache
 from losh.train.own_base import try_saved_model
 from losh.train.short_texts import FEW, few_short_texts, shortened_share
+from losh.train.start_weights import start_file
 from losh.train.step import TrainingBatch, TrainingStep
 
 NAMED = 10
@@ -55,6 +58,7 @@ class ClipTraining(TrainingTask):
         self.model, of_weights = initial_network(params)
         self.notes = [*(f"train: {note}" for note in notes), *of_weights]
         self.config = model_config(params, len(self.trained[0].window))
+        self._learnt_before = learnt_by(start_file(params))
         self.texts, base = text_cache(self.model, params, root), self.model.base
         self.input_format = base.padded(base.input_format(training=True))
         absence = learns_absence(params)
@@ -130,7 +134,11 @@ class ClipTraining(TrainingTask):
         return run(replace(predictor, dtype=torch.float32))
 
     def save(self, path: Path) -> None:
-        save_model(path, self.model, self.config)
+        save_model(path, self.model, self.header())
+
+    def header(self) -> dict[str, Any]:
+        """Return the model file's configuration, with the videos that it has learnt from."""
+        return self.config | learnt_entry(self._learnt_before | footage_of(self.trained, self.root))
 
 
 def validate(

@@ -110,6 +110,13 @@ def without_held_out(samples: list[Sample], held_out: set[tuple[str, str]]) -> l
     return rest
 
 
+def footage_of(samples: list[Sample], root: Path) -> set[str]:
+    """Return the `footage` of the samples' videos. Frames of earlier releases have none."""
+    stores = {name: FrameStore(root / "frames" / name) for name in {s.dataset for s in samples}}
+    rows = (stores[sample.dataset].videos[sample.video] for sample in samples)
+    return {row["footage"] for row in rows if "footage" in row}
+
+
 def folds_text(model: LoSh, datasets: list[str], root: Path) -> bool:
     """Whether a training on these datasets lower-cases its sentences."""
     indices = (FrameStore(root / "frames" / name).index for name in datasets)

@@ -31,6 +31,7 @@ from losh.networks.backbones.video_swin import WindowAttention, relative_positio
 from losh.networks.backbones.weights import few_of, misfits
 from losh.networks.losh.checkpoint import load_model, model_from, read_model_file, save_model
 from losh.networks.losh.files import OWN_WEIGHTS
+from losh.networks.losh.header import LEARNT, learnt_by, learnt_entry
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.text_encoder import encoder_config
 
@@ -262,6 +263,8 @@ def _converted(
         with suppress(UserError):  # the tokenizer can still be supplied later, under that name
             model.text_encoder.use_tokenizer(text_encoder)
     config |= {"resize_filter": "pil_bilinear"}
+    if isinstance(footage := content.get(LEARNT), list):  # of `export_checkpoint`
+        config |= learnt_entry({*map(str, footage)})
     origin = {"code": _code(), "source": sha256_of(source), "text_encoder": text_encoder}
     protocol, window = _training_of(content, base := config["model"]["base"])
     if protocol:
@@ -336,7 +339,8 @@ def _code() -> str:
 def _weights_alone(path: Path, key: str) -> Weights:
     """Return the weights of a file that `export_checkpoint` could have written; else none."""
     with suppress(*UNREADABLE):
-        if isinstance(content := read_checkpoint(path), dict) and content.keys() == {key}:
+        content = read_checkpoint(path)
+        if isinstance(content, dict) and content.keys() - {LEARNT} == {key}:
             return extract_weights(content)
     return {}
 
@@ -352,4 +356,4 @@ def export_checkpoint(source: Path, out: Path, overwrite: bool = False) -> None:
     if not overwrite:  # a file of the same weights may also hold an optimiser's state
         _refuse_to_lose(out, partial(_weights_alone, key=form.weights_key), state)
     with atomic_write(out) as part:
-        torch.save({form.weights_key: state}, part)
+        torch.save({form.weights_key: state} | learnt_entry(learnt_by(source)), part)

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.configuration import read_yaml
+from losh.core.media.pictures import PICTURES
 from losh.core.reuse.digests import remembered
 from losh.core.runtime.files import (
     exists,
@@ -22,6 +23,7 @@ from losh.core.runtime.files import (
     resolve_in_repo,
     write_json,
 )
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import SCRATCH
 from losh.data.datasets.archives import ARCHIVES
 from losh.data.datasets.discovery import dead_link, discover, unreadable
@@ -195,6 +197,26 @@ def video_versions(root: Path, videos: Iterable[Video], scratch: Path = SCRATCH)
     """Return video -> the digest of the names and contents of its files, which lie in `root`."""
     with remembered(root, scratch) as digests:
         return {v.video: digests.of((path.name, path) for path in v.files) for v in videos}
+
+
+def footage_digests(root: Path, videos: Iterable[Video], scratch: Path = SCRATCH) -> dict[str, str]:
+    """Return video -> the digest of its frames' files, whatever their names, order and masks.
+
+    A video that is made of several recordings has none: one digest cannot stand for each of them.
+    """
+    with remembered(root, scratch) as digests:
+        return {
+            video.video: fingerprint(sorted(digests.of([("", path)]) for path in files))
+            for video in videos
+            if len(video.sources) < 2 and (files := _footage_files(video))
+        }
+
+
+def _footage_files(video: Video) -> list[Path]:
+    if video.suffix or not video.media.is_dir():
+        return [*video.frame_files]
+    names = {*video.frame_names}  # a user's folder of frames may hold notes and labels too
+    return [x for x in video.media.iterdir() if x.stem in names and x.suffix.lower() in PICTURES]
 
 
 def list_files(raw: Path, root: Path, videos: Iterable[Video]) -> None:

@@ -40,6 +40,7 @@ from losh.networks.losh.files import (
 from losh.networks.losh.frozen_text import FrozenText
 from losh.networks.losh.header import (
     CHOOSES_FOR,
+    LEARNT,
     ORIGINS,
     PROBE,
     TEXT_CONFIG,
@@ -259,6 +260,7 @@ def load_model(
     model.base.backbone.origin = origins.get("backbone")
     encoder.origin = origins.get("text_encoder")
     encoder.tokenizer_files = config.pop(TOKENIZER, None)  # megabytes, which nobody wants printed
+    config.pop(LEARNT, None)  # likewise; `learnt_by` reads it
     if tokenizer and not isinstance(encoder, FrozenText | OwnTextEncoder):
         _load_tokenizer(path, encoder, config["model"]["text_encoder"])
     return model.eval(), config

@@ -1,6 +1,7 @@
 """What a model file says of itself, read without importing torch."""
 
 import re
+from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -34,6 +35,8 @@ TEXT_CONFIG = "text_encoder_config"
 """Hugging Face's configuration of the text encoder; empty for SigLIP, and None for a base's own."""
 ORIGINS = "origins"
 """The `origin` of `backbone` and `text_encoder`, where it is known."""
+LEARNT = "learnt_from"
+"""The sorted `footage` of the videos that it or its start was trained on, where any is known."""
 PROBE = "probe"
 """The network's output for a fixed input, see probe.py. Earlier and imported files lack it."""
 _DAMAGED = "It is damaged or was edited: restore the file"
@@ -64,6 +67,7 @@ class _Header(BaseModel, strict=True):
     frozen_encoders: dict[str, str] = {}
     imported: dict[str, Any] = {}
     origins: dict[str, str] = {}
+    learnt_from: list[str] = []
     probe: _Probe | None = None
     text_encoder_config: dict[str, Any] | None = None
 
@@ -102,6 +106,16 @@ def config_of(path: Path) -> dict[str, Any]:
     with suppress(*faults), safe_open(path, "np") as file:
         return config_in(file, path)
     return {}
+
+
+def learnt_by(path: Path | None) -> set[str]:
+    """Return the `LEARNT` of a model file; nothing without a file."""
+    return {*config_of(path).get(LEARNT, ())} if path else set()
+
+
+def learnt_entry(footage: Collection[str]) -> dict[str, list[str]]:
+    """Return `LEARNT` as a part of a configuration, or nothing."""
+    return {LEARNT: sorted(footage)} if footage else {}
 
 
 def zero_shot_name(config: dict[str, Any]) -> str:

@@ -53,7 +53,7 @@ class OwnClipsTraining(ClipTraining):
         return processes.gather(self._compared()[1] if processes.is_main else {})[0]
 
     def save(self, path: Path) -> None:
-        save_model(path, self.model, self.config | {FALLBACK: self._compared()[0]})
+        save_model(path, self.model, self.header() | {FALLBACK: self._compared()[0]})
 
     def _compared(self) -> tuple[dict[str, Any], dict[str, float]]:
         if self._result is None:
