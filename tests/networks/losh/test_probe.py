@@ -136,6 +136,7 @@ def test_saving_neither_reads_nor_changes_a_loops_settings(file):
 
     network, threads = saved(file, tiny_params(model__base="sgmg")), torch.get_num_threads()
     expected = file.read_bytes()
+    torch.rand(1), random.random(), np.random.rand()  # or the last save could have left this state
     torch.set_num_threads(threads + 2)
     try:
         before = state()
