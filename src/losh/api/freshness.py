@@ -12,7 +12,7 @@ from losh.core.dotted import ABSENT, edits, value_at
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.no_effect import unread_keys
 from losh.core.reuse.dvc_files import locked_outs, locked_params, locked_stages, md5_of
-from losh.core.runtime.files import exists, read_json
+from losh.core.runtime.files import exists, is_dir, is_file, read_json
 from losh.core.runtime.hashes import sha256_of
 from losh.data.download.versions import SEEN, version_of
 from losh.data.train_data import TrainingPart, artefact_files
@@ -62,7 +62,7 @@ def _refuse(differences: Iterator[_Difference], params: Params, root: Path) -> N
 
 def _of_indices(params: Params, root: Path, name: str, with_flow: bool) -> Iterator[_Difference]:
     """Yield the differences that the data themselves show."""
-    if not (root / "frames" / name).is_dir():
+    if not is_dir(root / "frames" / name):
         raise UserError(
             f"{root.absolute() / 'frames' / name} is missing",
             f"Run `{_COMMAND}` with these parameters, or give the project's data/ as root=",
@@ -115,11 +115,7 @@ def _is_recorded(stages: dict[str, Any], root: Path, names: list[str]) -> bool:
 
 
 def _has_digests(name: str, root: Path, known: dict[str, str], validates: bool) -> bool:
-    files = {
-        part: path
-        for part, path in artefact_files(name, root).items()
-        if exists(path) and path.is_file()
-    }
+    files = {part: path for part, path in artefact_files(name, root).items() if is_file(path)}
     if all(sha256_of(path) == known[part] for part, path in files.items()):
         return True  # earlier releases digested whole files
     return TrainingPart.of(name, root, validates).clip_digests().items() <= known.items()

@@ -75,7 +75,7 @@ def load_params(
     if recipe is not None:
         folder = RECIPES if exists(RECIPES) and RECIPES.is_dir() else ROOT / RECIPES
         values, where = recipe_values(recipe, folder), f"recipe {recipe}"
-    elif Path(path).exists():
+    elif exists(Path(path)):
         values, where = read_yaml(Path(path)), str(path)
     else:
         raise UserError(f"{path} is missing", f'Give its path, or recipe="{SHIPPED_RECIPE}"')
@@ -118,7 +118,7 @@ def build_network(params: Params) -> LoSh:
 
 def _built(params: Params, keeps_fitting: bool = False) -> LoSh:
     require_trainable(params)
-    if (source := params.train.start.source) and not source.exists():
+    if (source := params.train.start.source) and not exists(source):
         raise UserError(
             f"train.start_from: there is no {source.absolute()}",
             "Paths count from the working folder: change into the project, or give a full path",

@@ -9,6 +9,7 @@ from tabulate import tabulate
 from losh.core.configuration import load_params
 from losh.core.params import Params
 from losh.core.reuse.dvc_files import STAGES
+from losh.core.runtime.files import is_file
 from losh.core.runtime.git import text_at
 from losh.core.runtime.timing import read_records
 from losh.evaluate.main_scores import (
@@ -62,7 +63,7 @@ def recorded_scores() -> dict[str, dict[str, Any]]:
     return {
         name: json.loads(path.read_text(encoding="utf-8"))
         for name, path in paths.items()
-        if path.is_file()
+        if is_file(path)
     }
 
 

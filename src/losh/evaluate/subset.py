@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from losh.core.runtime.files import read_json, write_json
+from losh.core.runtime.files import is_file, read_json, write_json
 from losh.data.datasets.sources import MISSING
 from losh.data.sample_digest import LEFT_OUT, left_out
 from losh.evaluate.main_scores import SUBMISSION, SUBSET, main_scores
@@ -19,7 +19,7 @@ def subset_marks(setup: DatasetSetup, result: Result) -> dict[str, str]:
         return marks
     parts = [f"{len(result.skipped)} sample(s) skipped"] if result.skipped else []
     parts += left_out(setup.root, name, setup.store.index, of_training=False)
-    if (record := setup.root / "model" / LEFT_OUT).is_file():
+    if is_file(record := setup.root / "model" / LEFT_OUT):
         for dataset, lines in read_json(record, "dvc repro train").items():
             parts += [line if dataset == name else f"in {dataset}, {line}" for line in lines]
     return marks | ({SUBSET: ", ".join(parts)} if parts else {})

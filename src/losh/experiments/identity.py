@@ -15,6 +15,7 @@ from losh.core.dotted import flat, with_values
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.no_effect import unread_keys
 from losh.core.reuse.ast_digest import code_digest
+from losh.core.runtime.files import exists
 from losh.core.runtime.git import git
 from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.layout import PACKAGE, SOURCE
@@ -70,7 +71,7 @@ class Origin:
         files = _code_at(trees[0]) if trees else {}
         if _INSTALLED in files:
             files[_INSTALLED] = code_digest(PACKAGE)[:_DIGITS]
-        named = (file for file in named_files(params) if file.path.exists())
+        named = (file for file in named_files(params) if exists(file.path))
         files |= {file.key: content_digest(file.path)[:_DIGITS] for file in named}
         datasets = {
             name: version_of(name, one).get("given", "")[:_DIGITS]

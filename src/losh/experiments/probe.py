@@ -12,7 +12,7 @@ from tabulate import tabulate
 from losh.core.media.masks import areas_of, iou
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
-from losh.core.runtime.files import write_json
+from losh.core.runtime.files import is_file, write_json
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.progress import Progress
@@ -134,7 +134,7 @@ def _summary(table: pd.DataFrame) -> dict[str, dict[str, Any]]:
 
 def _model_file(model: str, folder: Path) -> Path:
     """Return a model's file; that of an experiment or commit is put into `folder`."""
-    if Path(model).is_file():
+    if is_file(Path(model)):
         return Path(model)
     if (file := revision_model(model, folder / DEFAULT_MODEL.name)) is None:
         raise UserError(

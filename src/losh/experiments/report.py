@@ -10,7 +10,7 @@ import pandas as pd
 from losh.core.configuration import load_params
 from losh.core.dotted import flat
 from losh.core.media.stores import FrameStore
-from losh.core.runtime.files import read_json
+from losh.core.runtime.files import exists, is_dir, is_file, read_json
 from losh.core.runtime.git import git
 from losh.core.runtime.manifests import require_replaceable, write_manifest
 from losh.errors import UserError, reason
@@ -96,10 +96,10 @@ def _side_by_side(
     provenances = Provenance(), Provenance(chosen.commit)
     for dataset, (ours, theirs) in tables.items():
         path = Path("data/evaluate") / dataset / MASKS_ZIP
-        if not path.is_file() or any(one.outdated(dataset) for one in provenances):
+        if not is_file(path) or any(one.outdated(dataset) for one in provenances):
             continue
         masks, frames = cached_output(path, chosen.commit), Path("data/frames") / dataset
-        if masks is None or not (show or frames.is_dir()):
+        if masks is None or not (show or is_dir(frames)):
             continue
         both = SideBySide(FrameStore(frames), ours, theirs)
         named = {name: both.named(name) for name in show}
@@ -131,7 +131,7 @@ def _check_out(out: Path) -> None:
     if out.is_dir():
         raise UserError(f"{out} is a directory", "Name a file for -o")
     same_file = (out.parent.resolve(), out.name) == (PAGE.parent.resolve(), PAGE.name)
-    if same_file or (out.exists() and PAGE.exists() and out.samefile(PAGE)):
+    if same_file or (exists(out) and exists(PAGE) and out.samefile(PAGE)):
         raise UserError(
             f"{out} is the output of the stage `report`, which DVC keeps",
             "Name another file for -o",

@@ -14,6 +14,7 @@ import pandas as pd
 from losh.core.dotted import ABSENT, as_options, edits, flat
 from losh.core.params.no_effect import unread_keys
 from losh.core.runtime.children import run_with_children
+from losh.core.runtime.files import is_file
 from losh.core.runtime.git import git
 from losh.errors import UserError
 from losh.evaluate.bootstrap import read_table
@@ -180,7 +181,7 @@ def sample_table(dataset: str, rev: str) -> pd.DataFrame | None:
     """Return the scores of single samples of a commit or of `workspace`, if they are at hand."""
     path = Path("data/evaluate") / dataset / "expressions.csv"
     if rev == "workspace":
-        return read_table(path) if path.is_file() else None
+        return read_table(path) if is_file(path) else None
     data = cached_output(path, rev)
     return None if data is None else read_table(data)
 

@@ -9,7 +9,7 @@ from markupsafe import Markup
 from losh.core.configuration import parse_yaml, without_trial
 from losh.core.params import Params
 from losh.core.params.risks import risk_notes
-from losh.core.runtime.files import atomic_write, read_json
+from losh.core.runtime.files import atomic_write, is_file, read_json
 from losh.core.runtime.git import text_at
 from losh.core.runtime.layout import DATA_METRICS
 from losh.core.runtime.timing import read_records
@@ -187,7 +187,7 @@ def evaluated_datasets(params: Params, root: Path = Path()) -> list[str]:
     Raises:
         UserError: there are none.
     """
-    done = [name for name in params.datasets if (root / scores_file(name)).is_file()]
+    done = [name for name in params.datasets if is_file(root / scores_file(name))]
     if not done:
         raise UserError("no dataset has been evaluated", "Run `dvc repro`")
     return done

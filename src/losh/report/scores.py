@@ -9,6 +9,7 @@ from typing import Any
 from losh import model_kinds
 from losh.core.configuration import add_defaults
 from losh.core.dotted import flat
+from losh.core.runtime.files import is_file
 from losh.evaluate.main_scores import ABSENT_SAMPLES, SCORED
 from losh.report.comparability import OTHER_SAMPLES
 
@@ -319,6 +320,6 @@ class SubjectTable:
 def subject_table(evaluated: Path) -> SubjectTable | None:
     """Read a folder data/evaluate/D; None unless its model has a fallback."""
     kind = model_kinds.KINDS.get("own_clips")
-    if not (kind and (evaluated / "subjects.json").is_file()):
+    if not (kind and is_file(evaluated / "subjects.json")):
         return None
     return kind.part("subject_table", lambda _: None)(evaluated)

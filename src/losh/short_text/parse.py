@@ -12,7 +12,7 @@ import pandas as pd
 
 from losh.core.params import ShortTextParams
 from losh.core.params.short_text_modes import Mode
-from losh.core.runtime.files import atomic_write, resolve_in_repo
+from losh.core.runtime.files import atomic_write, exists, is_file, resolve_in_repo
 from losh.core.runtime.limits import excerpt
 from losh.core.runtime.progress import say_status
 from losh.core.runtime.spreadsheets import escaped, write_table
@@ -104,7 +104,7 @@ def _generated(texts: list[str], mode: Mode, table: Path, error: NoTagger) -> li
     Raises:
         NoTagger: `error`, if the sentences are not generated ones.
     """
-    rows = _read_csv(table) if table.is_file() else {}
+    rows = _read_csv(table) if is_file(table) else {}
     column = _GENERATED_COLUMNS.get(mode)
     known = dict(zip(rows["query"], rows[column], strict=True)) if column in rows else {}
     if not known.keys() >= set(texts):
@@ -138,10 +138,10 @@ def short_text_csv(src: Path, out: Path, mode: Mode, overrides: Path | None = No
         UserError: a file that cannot be read or written, no `query` column, an empty query,
             or an `out` that is the file of the overrides, or `src` if that is not Unicode.
     """
-    if overrides and overrides.exists() and out.exists() and out.samefile(overrides):
+    if overrides and exists(overrides) and exists(out) and out.samefile(overrides):
         raise UserError(f"{out} holds the overrides, and would be replaced", "Name another by -o")
     table = _read_typed(src, "query")
-    is_in_place = out.exists() and out.samefile(src)
+    is_in_place = exists(out) and out.samefile(src)
     if table.is_guessed and is_in_place:
         raise UserError(f"{src} is not UTF-8, and would be rewritten; {SAVE_AGAIN}")
     queries = [cells["query"] for _, cells in table.records()]

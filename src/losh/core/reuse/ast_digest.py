@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from losh.core.reuse.digests import SETTLED
 from losh.core.reuse.items import keep_note, read_item
+from losh.core.runtime.files import is_dir
 from losh.core.runtime.hashes import content_digest, folder_files
 from losh.core.runtime.layout import user_cache
 from losh.core.runtime.unrecorded import unrecorded
@@ -47,7 +48,7 @@ class Summary(NamedTuple):
 
 def code_digest(path: Path) -> str:
     """Digest a file or folder as `content_digest` does, but each module by its `program_text`."""
-    if path.is_dir():
+    if is_dir(path):
         text = str([(name, code_digest(file)) for name, file in folder_files(path)])
         return hashlib.sha256(text.encode()).hexdigest()
     if not path.exists():

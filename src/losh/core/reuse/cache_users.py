@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.reuse.dvc_files import dvc_cache, locked_outs, locked_stages, project_params
-from losh.core.runtime.files import project_folder, quoted, write_json
+from losh.core.runtime.files import is_dir, paths_below, project_folder, quoted, write_json
 from losh.core.runtime.git import git
 from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import PARAMS
@@ -52,12 +52,12 @@ def note_experiment(*trainings: str) -> None:
 
 def noted_experiments(checkout: Path = Path()) -> list[tuple[Path, Experiment]]:
     """Return each record with its file."""
-    files = sorted((checkout / _EXPERIMENTS).glob("[!.]*"))
+    files = sorted(paths_below(checkout / _EXPERIMENTS))
     return [(file, one) for file in files if (one := _read(file))]
 
 
 def _read(file: Path) -> Experiment | None:
-    with suppress(OSError, ValueError, TypeError):
+    with suppress(FileNotFoundError, IsADirectoryError, ValueError, TypeError):
         return Experiment(**json.loads(file.read_bytes()))
     return None
 
@@ -74,7 +74,8 @@ def note_checkout() -> None:
 def noted_checkouts() -> set[Path]:
     """Return the folders that `note_checkout` has recorded."""
     cache = dvc_cache().resolve()
-    return {(cache / json.loads(f.read_bytes())).resolve() for f in cache.glob(".checkout-*.json")}
+    notes = (x for x in cache.iterdir() if x.match(".checkout-*.json")) if is_dir(cache) else ()
+    return {(cache / json.loads(note.read_bytes())).resolve() for note in notes}
 
 
 def require_writable_cache() -> None:

@@ -15,7 +15,7 @@ from ruamel.yaml import YAMLError
 from losh.core.configuration import read_text, read_yaml, shared_yaml
 from losh.core.dotted import ABSENT, value_at
 from losh.core.runtime import layout
-from losh.core.runtime.files import atomic_write
+from losh.core.runtime.files import atomic_write, is_file
 from losh.core.runtime.git import text_at
 from losh.core.runtime.layout import PARAMS
 from losh.errors import UserError, first_line
@@ -44,7 +44,7 @@ class StageEntry:
 
 def workflow_folder() -> Path:
     """Return the folder of the dvc.yaml that counts: the project's, else the package's own."""
-    return Path.cwd() if Path("dvc.yaml").is_file() else layout.ROOT
+    return Path.cwd() if is_file(Path("dvc.yaml")) else layout.ROOT
 
 
 def stage_definitions() -> dict[str, Any]:
@@ -110,7 +110,8 @@ def resolved_entry(stage: str, base: str, dataset: str) -> StageEntry:
 
 def project_params() -> dict[str, Any]:
     """Return the unchecked values of params.yaml; {} without it."""
-    return read_yaml(PARAMS) if PARAMS.is_file() else {}
+    values = read_yaml(PARAMS) if is_file(PARAMS) else {}
+    return values if isinstance(values, dict) else {}  # it may be another program's
 
 
 def locked_stages(commit: str | None = None, root: Path = Path()) -> dict[str, Any]:
@@ -163,7 +164,7 @@ def with_contents(hashes: Iterable[str]) -> set[str]:
     """Add the hashes of the files in those folders whose listings the cache has."""
     found = set(hashes)
     for listing in [cached_file(md5) for md5 in found if md5.endswith(".dir")]:
-        if listing.is_file():
+        if is_file(listing):
             found.update(re.findall(r'"md5": ?"(\w+)"', listing.read_text("utf-8")))
     return found
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from losh.core.reuse.cache_key import must_recompute
 from losh.core.reuse.dvc_files import cached_file, md5_of
 from losh.core.reuse.items import item_md5, read_item, row_of, write_item
-from losh.core.runtime.files import project_folder, resolve_in_repo
+from losh.core.runtime.files import exists, is_dir, project_folder, resolve_in_repo
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import locked, prune
 from losh.errors import UserError, full_disk_error
@@ -101,10 +101,10 @@ def release_items(folder: Path) -> None:
     with suppress(OSError), locked(folder) as is_free:
         gone = list[Path]()
         for name, (md5, copy) in _users(folder).items() if is_free else ():
-            if not copy or os.path.isdir(copy):
+            if not copy or is_dir(Path(copy)):
                 continue
             item, cached = folder / name, cached_file(md5)
-            if not (cached.exists() and item.exists()):
+            if not (exists(cached) and exists(item)):
                 gone += item, row_of(item)
             elif cached.stat().st_size == item.stat().st_size and not cached.samefile(item):
                 with suppress(OSError):  # another disk, or no hard links
@@ -129,7 +129,7 @@ def unheld_files(folder: Path, outputs: set[tuple[int, int]], leaving: set[str])
         if ((status := file.stat()).st_dev, status.st_ino) in outputs:
             return True
         if user := users.get(file.name):
-            return user[0] not in leaving and cached_file(user[0]).exists()
+            return user[0] not in leaving and exists(cached_file(user[0]))
         return is_stopped and file not in rows
 
     with suppress(FileNotFoundError):  # a run is at work there

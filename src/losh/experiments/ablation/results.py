@@ -15,6 +15,7 @@ from ruamel.yaml import YAMLError
 
 from losh.core.configuration import parse_yaml
 from losh.core.dotted import flat
+from losh.core.runtime.files import exists
 from losh.core.runtime.git import text_at
 from losh.errors import UserError, some_of
 from losh.evaluate.main_scores import SCORED
@@ -155,7 +156,7 @@ def read_table(path: Path, here: pd.DataFrame | None = None) -> pd.DataFrame:
     Raises:
         UserError: the file is not such a table.
     """
-    if not path.exists():
+    if not exists(path):
         return runs_of([])
     try:
         read = pd.read_csv(path, dtype=str, keep_default_na=False)

@@ -10,7 +10,7 @@ from typing import Any
 import pandas as pd
 
 from losh.core.reuse.dvc_files import project_params
-from losh.core.runtime.files import atomic_write, read_json, write_json
+from losh.core.runtime.files import atomic_write, exists, read_json, write_json
 from losh.core.runtime.plugin import has_tool
 from losh.errors import UserError, some_of
 from losh.experiments.ablation import pretrained, results
@@ -249,7 +249,7 @@ def _tuned_base(runs: pd.DataFrame, usual: pd.DataFrame, score: str) -> dict[str
 
 def _write_between(path: Path, text: str) -> None:
     """Put `text` between the page's two marks; the rest of the page stays."""
-    page = path.read_text(encoding="utf-8") if path.exists() else f"{BEGIN}\n{END}\n"
+    page = path.read_text(encoding="utf-8") if exists(path) else f"{BEGIN}\n{END}\n"
     if not 0 <= page.find(BEGIN) < page.find(END):
         raise UserError(
             f"{path} lacks the lines between which the tables belong", f"Add {BEGIN} and {END}"

@@ -15,7 +15,7 @@ from torchvision.models import ResNet50_Weights, ResNet101_Weights
 from torchvision.models.video import Swin3D_B_Weights, Swin3D_S_Weights, Swin3D_T_Weights
 
 from losh.core.params import BackboneParams
-from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.files import is_file, resolve_in_repo
 from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.state_dicts import CONVERSION, read_checkpoint, state_dict_in
 from losh.core.runtime.tensor_files import UNREADABLE, reason_of
@@ -110,7 +110,7 @@ def checkpoint_identity(checkpoint: str | None) -> str | None:
     if checkpoint is None or checkpoint in ("torchvision", "timm"):
         return checkpoint
     path = EMBEDDED if checkpoint == "embedded" else resolve_in_repo(Path(checkpoint))
-    return sha256_of(path) if path.is_file() else checkpoint
+    return sha256_of(path) if is_file(path) else checkpoint
 
 
 def torchvision_weights(name: str) -> Weights:
@@ -140,7 +140,7 @@ def read_weights(path: str | Path, wanted: Collection[str] = ()) -> Weights:
         UserError: the file is missing, is of another format, or holds no state dict.
     """
     path = resolve_in_repo(Path(path))
-    if not path.is_file():
+    if not is_file(path):
         raise UserError(
             f"model.backbone.checkpoint: {path} is not a file",
             'Give a file\'s path, "torchvision" or null',

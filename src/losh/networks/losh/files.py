@@ -15,7 +15,7 @@ from torch import Tensor, nn
 from losh.core.configuration import base_names, parameters_class
 from losh.core.params import ModelParams, PipelineParams
 from losh.core.params.section import Section, explain
-from losh.core.runtime.files import atomic_write, note_read
+from losh.core.runtime.files import atomic_write, is_file, note_read
 from losh.core.runtime.limits import check_size
 from losh.errors import UserError
 from losh.networks.losh.header import MAX_BYTES, METADATA, config_in
@@ -74,7 +74,7 @@ def read_stored(
     path: Path, weights: bool = True, mapped: bool = False
 ) -> tuple[dict[str, Any], dict[str, Tensor]]:
     """Return a file's configuration as it was written, and its weights; see `read_model_file`."""
-    if not path.is_file():
+    if not is_file(path):
         note_read(path)  # it counts once it appears
         raise UserError(f"{path} is missing", ADVICE)
     with path.open("rb") as raw:

@@ -10,7 +10,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from losh.core.runtime.files import exists, resolve_in_repo
+from losh.core.runtime.files import is_dir, resolve_in_repo
 from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.hub import cached_model, complete_model, fetch_model, snapshot
 from losh.core.runtime.progress import say_waiting
@@ -150,7 +150,7 @@ def find_weights(
         UserError: the files cannot be fetched.
     """
     folder = resolve_in_repo(Path(name))
-    if exists(folder) and folder.is_dir():  # else the hub's model of that name would be taken
+    if is_dir(folder):  # else the hub's model of that name would be taken
         return Weights(str(folder), None, content_digest(folder)[:16] if with_digest else "", key)
     try:
         commit = fetch_model(name, with_network).name

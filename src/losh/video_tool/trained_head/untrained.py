@@ -18,7 +18,7 @@ from losh.core.media.j_and_f import j_and_f
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.params import Params, ZeroShotParams
-from losh.core.runtime.files import quoted, write_json
+from losh.core.runtime.files import is_file, quoted, write_json
 from losh.core.runtime.layout import SCRATCH
 from losh.data.clips.samples import read_expressions
 from losh.data.sampling import draw
@@ -93,7 +93,7 @@ def stored_answers(folder: Path, video: StoredVideo, searches: Searches) -> Cand
         searches: has a video that the stage left out, or searches it now.
     """
     path = answers_file(folder, video.name)
-    return _chosen(read_candidates(path) if path.is_file() else searches.find(video, ()))
+    return _chosen(read_candidates(path) if is_file(path) else searches.find(video, ()))
 
 
 def _chosen(found: Candidates) -> Candidates:

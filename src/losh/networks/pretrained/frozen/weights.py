@@ -6,7 +6,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from losh.core.runtime.files import exists, resolve_in_repo
+from losh.core.runtime.files import is_dir, resolve_in_repo
 from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.user_files import read_limited_json
 from losh.errors import UserError
@@ -36,7 +36,7 @@ class Weights:
     def is_folder(self) -> bool:
         """Whether the name is that of a folder."""
         folder = resolve_in_repo(Path(self.name))
-        return exists(folder) and folder.is_dir()
+        return is_dir(folder)
 
     @cached_property
     def identity(self) -> str:
