@@ -5,26 +5,23 @@ import os
 import shutil
 import zlib
 from pathlib import Path
-from types import SimpleNamespace
 
 import numpy as np
 import pytest
 import tifffile
-from fixtures.dataset_fixtures import one_line_error, write_palette
+from fixtures.dataset_fixtures import write_palette
 from fixtures.own_folder_fixture import make_own_folder
+from fixtures.read_masks import given, read, refused
 from fixtures.scored_datasets import masks_as_model, score, take_dataset
 from fixtures.tiny_training import TINY_FRAMES
 from PIL import Image
 
-from losh.core.media.masks import encode_mask, mask_iou
-from losh.core.media.stores import FrameStore
+from losh.core.media.masks import encode_mask
 from losh.core.params import FolderParams
 from losh.core.runtime.manifests import Manifest, manifest_of
-from losh.data.clips.samples import read_expressions
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.errors import UserError
-from losh.evaluate.given_masks import GivenMasks
 from losh.evaluate.mask_files import masks_digest
 from losh.video_tool.predict.marks import marked_png
 
@@ -73,32 +70,6 @@ def label(rows=ROWS, frames=2, labelled=None, labels=boxes, first=0):
     shutil.rmtree("data", ignore_errors=True)
     download("d", FolderParams(kind="folder"), Path("data/raw/d"))
     extract_frames(Path("data/raw/d"), Path("data/frames/d"), TINY_FRAMES, Path("scratch"))
-
-
-def table():
-    return read_expressions(Path("data/raw/d/expressions.csv"))
-
-
-def given(path="theirs", on_error="stop"):
-    store, params = FrameStore(Path("data/frames/d")), SimpleNamespace(on_error=on_error)
-    return GivenMasks(Path(path), SimpleNamespace(store=store, params=params, expressions=table))
-
-
-def read(path="theirs", on_error="stop", split="test"):
-    """Return the mean IoU of the masks, and the notes."""
-    masks, rows, ious = given(path, on_error), table().query("split == @split"), []
-    masks.check(rows)
-    for video, own in rows.groupby("video"):
-        for t, found in masks.of_video(video, own, False).frames.items():
-            codes = masks.store.annotation(video, t).codes
-            pairs = zip(found, own["instance"], strict=True)
-            ious += [mask_iou(one.mask, codes.get(instance)) for one, instance in pairs]
-    return np.mean(ious), " ".join(masks.notes)
-
-
-def refused(*words, **options):
-    with one_line_error(*words):
-        given(**options).check(table())
 
 
 def placed(rows):

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
+from fixtures.commits import commit, repository
 from fixtures.tiny_training import tiny_params
 from report.made_by_hand import JF, Page, make_root, page_of, put
-from report.test_earlier import commit, repository
 
 from losh.commands.summary import print_summary
 from losh.core.configuration import load_params

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 import yaml
+from fixtures.commits import commit, repository
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import changed, shipped
 from report.made_by_hand import make_root, page_of, put
-from report.test_earlier import commit, repository
 from workflow.project import Project
 
 from losh.commands.summary import print_summary

@@ -1,10 +1,10 @@
 """What a run is compared with: the last committed run, if something was changed since."""
 
 import json
-import subprocess
 from pathlib import Path
 
 import pytest
+from fixtures.commits import commit, repository
 from report.made_by_hand import NASTY, Page, make_root, page_of, put
 
 from losh.report.page import write_stage_page
@@ -13,25 +13,6 @@ from losh.report.scores import intervals_of, score_rows
 NAME = "jhmdb_sentences"
 SCORES = Path(f"metrics/eval/{NAME}.json")
 ROOT = Path(__file__).parents[3]
-
-
-def git(root: Path, *arguments: str) -> str:
-    done = subprocess.run(["git", *arguments], cwd=root, check=True, capture_output=True, text=True)
-    return done.stdout
-
-
-def repository(root: Path) -> Path:
-    root.mkdir(parents=True, exist_ok=True)
-    git(root, "init", "-q")
-    git(root, "config", "user.email", "t@example.invalid")
-    git(root, "config", "user.name", "t")
-    return root
-
-
-def commit(root: Path, message: str) -> str:
-    git(root, "add", "-A")
-    git(root, "commit", "-qm", message)
-    return git(root, "rev-parse", "--short", "HEAD").strip()
 
 
 def scores(mean_iou: float) -> dict:

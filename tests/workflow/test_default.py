@@ -5,10 +5,10 @@ import sys
 
 import pytest
 import yaml
+from fixtures.project_commands import call
 from fixtures.repository import default_params
 from fixtures.tiny_training import changed
 from project import clone
-from test_whole_pipeline import call
 
 
 @pytest.mark.quick

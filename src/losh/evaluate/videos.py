@@ -4,8 +4,6 @@ Refer-YouTube-VOS and MeViS take a submission, Refer-DAVIS17 compares label maps
 own videos the IoUs of all frames are computed too.
 """
 
-from __future__ import annotations
-
 import zipfile
 from statistics import fmean
 from typing import Any

@@ -1,7 +1,5 @@
 """Sentences in which another object's action stands for the subject's own."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from losh.data.moving_shapes.language import AXES, MOTION_WORDS

@@ -6,7 +6,7 @@ from typing import Protocol, runtime_checkable
 import numpy as np
 
 from losh.core.media.masks import Rle
-from losh.core.media.videos import F, Size, Video
+from losh.core.media.videos import Picture, Size, Video
 
 
 class TrackedObject(Protocol):
@@ -58,7 +58,7 @@ def refusal_of(found: TrackedObject) -> str:
 class Tracker(Protocol):
     """Finds one object per sentence in a video and yields its masks frame by frame."""
 
-    def start(
+    def start[F: Picture](
         self, video: Video[F], sentences: Sequence[tuple[str, str]]
     ) -> Generator[tuple[F, Sequence[TrackedObject]]]:
         """Yield each frame with its objects; the video may be read once before the first.

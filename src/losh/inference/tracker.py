@@ -15,7 +15,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from losh.core.media.videos import F, Size, StoredVideo, Video
+from losh.core.media.videos import Picture, Size, StoredVideo, Video
 from losh.core.media.windows import chunks
 from losh.core.runtime.prefetch import read_ahead
 from losh.core.runtime.progress import Progress
@@ -94,7 +94,7 @@ class WholeVideoTracker:
         half = (longest + 1) // 2
         return (replace(self, chunk=half), half) if longest > 1 else None
 
-    def start(
+    def start[F: Picture](
         self, video: Video[F], sentences: Sequence[tuple[str, str]]
     ) -> Generator[tuple[F, Sequence[TrackedObject]]]:
         """See Tracker. The visual encoder runs once per chunk and pass, for all sentences."""
@@ -124,7 +124,7 @@ class WholeVideoTracker:
                         ],
                     )
 
-    def _choose(
+    def _choose[F: Picture](
         self,
         video: Video[F],
         lengths: list[int],
@@ -163,7 +163,7 @@ class WholeVideoTracker:
         (found,) = self.predictor.predictions(output, best_only=True, query=query, mixed=True)
         return found.scores[:, found.best if query is None else query].tolist(), found
 
-    def _chunks(
+    def _chunks[F: Picture](
         self, video: Video[F], lengths: list[int]
     ) -> Iterator[tuple[list[F], Callable[[], tuple[Clips, VideoFeats]]]]:
         """Yield each chunk's frames, and a function that makes its input and features once.

@@ -1,7 +1,5 @@
 """Whether two runs were scored on the same samples and trained on the same data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any

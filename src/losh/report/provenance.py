@@ -3,8 +3,6 @@
 A run that was refused, stopped or given a stage's name leaves the scores of the run before it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from copy import deepcopy
 from pathlib import Path

@@ -2,10 +2,9 @@
 
 from pathlib import Path
 
-from evaluate.test_given_own_masks import read, refused
+from fixtures.read_masks import read, refused
 from fixtures.tiny_training import TINY_FRAMES
 from video_tool.predict.made_clips import picture, write_clip
-from video_tool.predict.test_batch import SIZE
 
 from losh.core.params import FolderParams
 from losh.data.download import download
@@ -14,7 +13,7 @@ from losh.data.frames import extract_frames
 
 def test_outputs_are_scored_after_the_rows_were_turned_round(command, monkeypatch):
     Path("clips").mkdir()
-    write_clip(Path("clips/1.mp4"), [picture(*SIZE, t) for t in range(3)])
+    write_clip(Path("clips/1.mp4"), [picture(48, 64, t) for t in range(3)])
     command("clips ring box --masks m/{video} --rle r/{video}.json --dataset own")
     command("clips box ring --label-images l/{video} --dataset other")
     header, *rows = Path("own/expressions.csv").read_text().replace("train", "test").splitlines()

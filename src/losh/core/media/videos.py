@@ -3,7 +3,7 @@
 from collections.abc import Generator, Iterator
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import numpy as np
 
@@ -20,9 +20,6 @@ class Picture(Protocol):
     @property
     def image(self) -> np.ndarray:
         """uint8 [H, W, 3] RGB."""
-
-
-F = TypeVar("F", bound=Picture, covariant=True)
 
 
 class Video[F: Picture](Protocol):

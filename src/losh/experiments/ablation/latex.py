@@ -1,5 +1,7 @@
 """The ablation's tables for a paper, in LaTeX with the package booktabs."""
 
+from itertools import batched
+
 import pandas as pd
 
 from losh.experiments.ablation.comparison import (
@@ -33,7 +35,7 @@ def latex(runs: pd.DataFrame, score: str, samples: Samples) -> str:
             blocks = by_set(part, key, samples)
             whole = {name: blocks.pop(name) for name in [ALL_SENTENCES] if name in blocks}
             step = max(1, _MOST_LINES // (1 + max(map(len, blocks.values()), default=0)))
-            pages = [dict([*blocks.items()][i : i + step]) for i in range(0, len(blocks), step)]
+            pages = [*map(dict, batched(blocks.items(), step, strict=False))]
             tables += [_table(part, key, str(dataset), one) for one in [whole, *pages] if one]
     if not "".join(tables).isascii():
         tables[0] += " If pdflatex lacks a letter, take XeLaTeX, fontspec and a font that has it."

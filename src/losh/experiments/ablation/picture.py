@@ -1,7 +1,5 @@
 """The ablation's picture: each row's score, and below it what the row wins and loses by set."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from textwrap import fill
 from typing import TYPE_CHECKING
@@ -40,7 +38,7 @@ _LABEL = 30
 """Characters in a label's line."""
 
 
-def draw(runs: pd.DataFrame, score: str, out: Path, samples: Samples = lambda *_: None) -> Figure:
+def draw(runs: pd.DataFrame, score: str, out: Path, samples: Samples = lambda *_: None) -> "Figure":
     """Draw the rows' scores, and their differences from the base with all sets on one axis.
 
     Bars have 95 % intervals, and a dot for each of several seeds.
@@ -109,7 +107,7 @@ def _gains(
     return panels, pd.DataFrame(labels, columns=["name", "is_set"])
 
 
-def _draw_scores(axis: Axes, runs: pd.DataFrame, rows: pd.DataFrame, score: str) -> None:
+def _draw_scores(axis: "Axes", runs: pd.DataFrame, rows: pd.DataFrame, score: str) -> None:
     bars = axis.barh(rows.index, rows["mean"], color=_BAR, tick_label=rows["name"])
     axis.hlines(rows.index, rows["low"], rows["high"], color="black", linewidth=1.2)
     _write_beside(axis, {place: f"{bar.get_width():.3f}" for place, bar in enumerate(bars)})
@@ -121,7 +119,9 @@ def _draw_scores(axis: Axes, runs: pd.DataFrame, rows: pd.DataFrame, score: str)
     axis.set_xlabel(f"{heading} (95 % interval over seeds, or for one run over clips; dots: seeds)")
 
 
-def _draw_panels(figure: SubFigure, panels: dict[str, pd.DataFrame], labels: pd.DataFrame) -> None:
+def _draw_panels(
+    figure: "SubFigure", panels: dict[str, pd.DataFrame], labels: pd.DataFrame
+) -> None:
     axes = figure.subplots(1, len(panels), sharey=True, squeeze=False)[0]
     for axis, (score, gains) in zip(axes, panels.items(), strict=True):
         _draw_gains(axis, gains)
@@ -136,7 +136,7 @@ def _draw_panels(figure: SubFigure, panels: dict[str, pd.DataFrame], labels: pd.
     figure.supxlabel(legend + "; †: not like with like" * has_caveat, fontsize=9)
 
 
-def _draw_gains(axis: Axes, gains: pd.DataFrame) -> None:
+def _draw_gains(axis: "Axes", gains: pd.DataFrame) -> None:
     colours = [_BAR if gain >= 0 else _LOSS for gain in gains["difference"]]
     axis.barh(gains["place"], gains["difference"], color=colours)
     axis.hlines(gains["place"], gains["clips_low"], gains["clips_high"], "black", linewidth=1.2)
@@ -151,6 +151,6 @@ def _draw_gains(axis: Axes, gains: pd.DataFrame) -> None:
     axis.locator_params("x", nbins=4)
 
 
-def _write_beside(axis: Axes, texts: dict[int, str]) -> None:
+def _write_beside(axis: "Axes", texts: dict[int, str]) -> None:
     for place, text in texts.items():
         axis.text(1.02, place, text, transform=axis.get_yaxis_transform(), va="center")

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.media.masks import decode, share_within
-from losh.core.media.videos import F, StoredVideo, Video, unclipped_frames
+from losh.core.media.videos import Picture, StoredVideo, Video, unclipped_frames
 from losh.core.runtime.files import read_json
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.limits import excerpt
@@ -83,7 +83,7 @@ class HeadWithFallback(LoshSam2):
             f"trained for: {learnt}; else {other}" if learnt else f"{other}; training did not help"
         )
 
-    def start(
+    def start[F: Picture](
         self, video: Video[F], sentences: Expressions
     ) -> Generator[tuple[F, list[FoundObject]]]:
         """See Tracker. A refused sentence gets empty masks that say why."""

@@ -8,7 +8,7 @@ import torch
 from torch import Tensor
 
 from losh.core.media.tiles import Tiling
-from losh.core.media.videos import F, Video
+from losh.core.media.videos import Picture, Video
 from losh.inference.interface import TrackedObject
 from losh.inference.predictor import Prediction
 from losh.inference.tracker import PredictedObject, WholeVideoTracker
@@ -35,7 +35,7 @@ class TiledTracker(WholeVideoTracker):
     def _is_cached(self, features: FeatureStore, video: str) -> bool:
         return features.has(video, self.tile_scale)
 
-    def start(
+    def start[F: Picture](
         self, video: Video[F], sentences: Sequence[tuple[str, str]]
     ) -> Generator[tuple[F, Sequence[TrackedObject]]]:
         """See Tracker."""
