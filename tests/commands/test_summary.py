@@ -106,8 +106,8 @@ def test_an_untrained_file_is_named_by_what_it_holds(shown, tmp_path):
 
 
 def test_the_scores_name_their_split(shown):
-    lines, _ = shown({"mean_iou": 0.5, "scored_samples": {"valid_u": "9 samples"}} | COUNTS)
-    assert "folder valid_u: " in str(lines)
+    lines, page = shown({"mean_iou": 0.5, "scored_samples": {"valid_u": "9 samples"}} | COUNTS)
+    assert "folder valid_u: " in str(lines) and "of the split valid_u" in page
 
 
 def test_a_submission_without_public_masks_is_named_in_place_of_scores(shown):

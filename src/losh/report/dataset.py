@@ -12,7 +12,7 @@ from losh.core.params.no_effect import unread_keys, unread_notes
 from losh.core.runtime.files import exists, read_json
 from losh.core.runtime.spreadsheets import read_cells
 from losh.evaluate.bootstrap import has_few_clips, read_table
-from losh.evaluate.main_scores import GIVEN, main_keys, marks_of
+from losh.evaluate.main_scores import GIVEN, main_keys, marks_of, sole_split
 from losh.report.by_video import VideoRow, video_table
 from losh.report.charts import interval_chart, jpeg_uri, time_chart
 from losh.report.comparability import OTHER_SAMPLES, RunData
@@ -145,6 +145,7 @@ class DatasetSection:
         self.unlike = data.unlike(other)
 
         self.upper_bounds, self.splits = _take_oracle(scores), list(splits_of(scores))
+        self.split = sole_split(scores)
         self.samples, self.skipped = scores["samples"], scores["skipped"]
         self.marks, self.given = marks_of(scores), scores.get(GIVEN, "")
         self.untrained = numbers(scores.get(UNTRAINED, {}))
