@@ -112,6 +112,7 @@ def test_annotated_frames_without_the_object_are_scored(masked, count):
     scores = score(always(1))
     assert scores["samples"] == len(ROWS) * len(masked)
     assert scores.get("absent_samples", 0) == count
+    assert "other" in scores.pop("read_as")  # object 1 is given for every sentence
     assert ["no model was run" in mark for mark in marks_of(scores)] == [True]
 
 

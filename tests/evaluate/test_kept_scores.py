@@ -16,7 +16,7 @@ from PIL import Image
 
 from losh.core.params import FolderParams
 from losh.core.reuse import cache_key
-from losh.evaluate import score_cache
+from losh.inference import finished_parts
 from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import build_model, load_model, save_model
 from losh.networks.pretrained.frozen.vision import FrameEncoders
@@ -96,7 +96,7 @@ def test_only_edited_frames_and_sentences_are_predicted(masked, untrained, predi
 
 
 @pytest.mark.parametrize("change", ["nothing", "model", "parameter", "code", "own metric"])
-def test_an_edit_of_what_all_videos_share_scores_all(change, untrained, predicted, monkeypatch):
+def test_an_edit_of_what_predicts_repeats_all_videos(change, untrained, predicted, monkeypatch):
     take_dataset("folder")
     model = Path(shutil.copy(untrained, "model.safetensors"))
     score(model, keeps=True)
@@ -108,7 +108,7 @@ def test_an_edit_of_what_all_videos_share_scores_all(change, untrained, predicte
         monkeypatch.setattr(cache_key, "code_digest", lambda x: digest(x) + "!" * (x.name == file))
     predicted.clear()
     score(model, keeps=True, threshold=0.4 if change == "parameter" else 0.5)
-    assert len(predicted) == (0 if change == "nothing" else 2)
+    assert len(predicted) == (0 if change in ("nothing", "own metric") else 2)
 
 
 @pytest.mark.parametrize("kind", ["a2d_sentences", "mevis", "refer_davis17"])
@@ -145,8 +145,8 @@ def test_the_oldest_models_scores_make_room(untrained, monkeypatch):
         (folder := Path("scratch/evaluate/scored", str(age))).mkdir(parents=True)
         (folder / "part.zip").write_bytes(bytes(100))
         os.utime(folder, (100 - age, 100 - age))
-    monkeypatch.setattr(score_cache, "ALWAYS_KEPT", 1)
-    monkeypatch.setattr(score_cache, "KEPT_BYTES", 250)
+    monkeypatch.setattr(finished_parts, "ALWAYS_KEPT", 1)
+    monkeypatch.setattr(finished_parts, "KEPT_BYTES", 250)
     score(untrained)
     assert sorted(path.name for path in folder.parent.glob("[!.]*")) == ["1", "2"]
 

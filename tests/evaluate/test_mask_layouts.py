@@ -74,7 +74,8 @@ def sentence_number(row):
 )
 def test_other_numbers_are_read_with_a_note(kind, name_of, note, capsys):
     take_dataset(kind)
-    assert scores(write("theirs", name_of)) == scores(write("plain"))
+    theirs = scores(write("theirs", name_of))
+    assert note in theirs.pop("read_as") and theirs == scores(write("plain"))
     assert note in capsys.readouterr().out
 
 
@@ -111,7 +112,8 @@ def test_masks_between_the_named_frames_and_of_no_sentence_are_left_alone():
     expected = scores(write("theirs"))
     for name in ("0/00001.png", "0/overlay.png", "pictures/00000.png"):
         save(f"theirs/valid000000/{name}", np.ones((48, 64)))
-    assert scores("theirs") == expected
+    found = scores("theirs")
+    assert "not read" in found.pop("read_as") and found == expected
 
 
 def test_run_lengths_score_as_their_pictures():

@@ -8,7 +8,7 @@ import torch
 from fixtures.scored_datasets import OUT, outputs, score, take_dataset
 
 from losh.core.reuse import cache_key
-from losh.evaluate.score_cache import FinishedParts
+from losh.inference.finished_parts import FinishedParts
 from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import load_model, save_model
 

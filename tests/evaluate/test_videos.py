@@ -6,6 +6,7 @@ import io
 import zipfile
 from collections.abc import Callable
 from pathlib import Path
+from tempfile import mkdtemp
 
 import numpy as np
 import pandas as pd
@@ -32,7 +33,10 @@ from losh.core.runtime.files import add_to_zip
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.errors import UserError
+from losh.evaluate.evaluation import predict_dataset
 from losh.evaluate.mask_files import mask_png
+from losh.evaluate.protocols import protocol_of
+from losh.evaluate.request import Request
 from losh.evaluate.setup import DatasetSetup, ModelSetup
 from losh.evaluate.videos import (
     merge_submissions,
@@ -40,6 +44,8 @@ from losh.evaluate.videos import (
     score_own_videos,
     score_youtube_vos,
 )
+from losh.inference.finished_parts import FinishedParts
+from losh.inference.job import Job, ModelFile
 from losh.inference.segmenter import Segmenter
 
 Setup = Callable[..., tuple[ModelSetup, pd.DataFrame]]
@@ -51,7 +57,7 @@ def setup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Setup:
     predicts `predict(sentence)`.
     """
 
-    def prepare(root: Path, kind: str, predict: Callable, on_error: str = "stop"):
+    def prepare(root: Path, kind: str, predict: Callable, on_error: str = "stop", damage=None):
         monkeypatch.setenv("LOSH_D", str(root))
         own = kind == "folder"
         given = FolderParams(kind=kind) if own else PublishedParams(kind=kind, source=str(root))
@@ -60,10 +66,15 @@ def setup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Setup:
 
         params = tiny_params().evaluate.model_copy(update={"on_error": on_error})
         store, processes = FrameStore(tmp_path / "frames"), Processes(0, 1, torch.device("cpu"))
+        if damage:
+            damage(store)
         (tmp_path / "evaluate").mkdir(exist_ok=True)
         data = DatasetSetup(store, tmp_path, params, processes, tmp_path / "evaluate")
-        setup = data.with_model(Segmenter(FixedTracker(predict)))
         table = pd.read_csv(tmp_path / "raw" / "expressions.csv", dtype=str, keep_default_na=False)
+        model = Segmenter(FixedTracker(predict))
+        job = Job(ModelFile(Path(), {}, ""), params, store, tmp_path, load=lambda: model)
+        kept, protocol = FinishedParts(Path(mkdtemp(dir=tmp_path))), protocol_of(store.index)
+        setup = data.with_masks(predict_dataset(data, Request(job), protocol, table, kept))
         return setup, table[table["split"] != "train"]
 
     return prepare
@@ -129,8 +140,9 @@ def damage_mask(store: FrameStore, video: str) -> None:
 @pytest.mark.parametrize("damage", [cut, damage_mask])
 def test_a_stored_video_that_cannot_be_read_is_skipped_and_counted(damage, setup, tmp_path) -> None:
     root = make_refer_youtube_vos(tmp_path / "y", valid_masks="palette", valid_ids=True)
-    context, expressions = setup(root, "refer_youtube_vos", lambda _: ONE, "skip")
-    damage(context.store, "valid000000")
+    context, expressions = setup(
+        root, "refer_youtube_vos", lambda _: ONE, "skip", lambda x: damage(x, "valid000000")
+    )
     result = score_youtube_vos(context, expressions)
     assert len(result.rows) + len(result.skipped) == len(expressions) == 8
     assert all("valid000000" in why and "\n" not in why for why in result.skipped)
@@ -143,8 +155,9 @@ def test_a_stored_video_that_cannot_be_read_is_skipped_and_counted(damage, setup
 
 def test_davis_counts_each_set_of_a_video_that_cannot_be_read(setup, tmp_path) -> None:
     root = MAKERS["refer_davis17"](tmp_path / "d")
-    context, expressions = setup(root, "refer_davis17", lambda _: ONE, "skip")
-    cut(context.store, "camel")
+    context, expressions = setup(
+        root, "refer_davis17", lambda _: ONE, "skip", lambda x: cut(x, "camel")
+    )
     result = score_davis(context, expressions)
     assert len(result.rows) + len(result.skipped) == len(expressions) == 24
     assert len(result.skipped) == 8 and result.metrics["per_expression"]["mean"]

@@ -1,6 +1,5 @@
 """`losh score`: any models in one table, with the stage's scores and no mask made twice."""
 
-import os
 import shutil
 import subprocess
 from pathlib import Path
@@ -9,75 +8,23 @@ import numpy as np
 import pandas as pd
 import pytest
 import torch
-import yaml
+from experiments.scoring import FOLDER, ROWS, command, files, project, stage, write_masks
 from fixtures.dataset_fixtures import make_refer_davis17, write_palette
 from fixtures.mevis_fixture import make_mevis
-from fixtures.own_folder_fixture import make_squares, square
-from fixtures.scored_datasets import score
+from fixtures.own_folder_fixture import make_squares
 from fixtures.small_models import small_released
-from fixtures.tiny_training import store_dataset, tiny_raw
 from PIL import Image
 
 from losh.bases.released.convert import export_released, import_checkpoint
 from losh.bases.released.formats import FORMATS
 from losh.cli import main
-from losh.core.configuration import load_params
 from losh.core.reuse import cache_key
 from losh.experiments.score import models
 from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.text_encoder import EMBEDDED
 
-pytestmark = pytest.mark.integration
-
-FOLDER = Path("data/sources/d")
-ROWS = (
-    "a,the left square,1,test,looks",
-    "a,the right disc,2,test,=moves",
-    "bb,the red square,1,test,looks",
-    "ccc,the square,1,train,",
-)
-
-
-@pytest.fixture(autouse=True)
-def predicted(tmp_path, monkeypatch):
-    """Work in an empty folder; give the sentences that a network has run on."""
-    (tmp_path / "here").mkdir()
-    monkeypatch.chdir(tmp_path / "here")
-    monkeypatch.setattr("losh.experiments.score.datasets.user_cache", lambda: tmp_path / "cache")
-    seen, run = [], Predictor.run
-    monkeypatch.setattr(Predictor, "run", lambda *given: seen.extend(given[2]) or run(*given))
-    return seen
-
-
-def project(kind="folder", **changes):
-    raw = tiny_raw({"d": {"kind": kind}}, train__datasets=["d"], evaluate__pictures=0, **changes)
-    Path("params.yaml").write_text(yaml.safe_dump(raw))
-
-
-def stage(model):
-    os.environ["LOSH_D"] = str(FOLDER.absolute())
-    store_dataset(Path.cwd(), Path("data"), "d", load_params().datasets["d"])
-    return score(Path(model), keeps=True, **load_params().evaluate.model_dump())
-
-
-def command(*names, folder=None):
-    """Run the command; return its CSV."""
-    given = [word for name in names for word in ("--model", str(name))]
-    main(["score", *([str(folder)] if folder else []), *given, "-o", "../t.csv"])
-    return pd.read_csv("../t.csv", keep_default_na=False, na_values=[""])
-
-
-def files():
-    return {x: x.read_bytes() for x in Path().rglob("*") if x.is_file() and x.parts[0] != "scratch"}
-
-
-def write_masks(name, videos, shift=lambda video: 0):
-    """Write a method's masks of object 1, moved down by some of its eight rows."""
-    for video in videos:
-        (folder := Path(name, video, "0")).mkdir(parents=True)
-        for t in range(4):
-            Image.fromarray(255 * np.roll(square(1), shift(video), 0)).save(folder / f"{t}.png")
+pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("predicted")]
 
 
 @pytest.mark.parametrize("masked", [(0, 1, 2, 3), (0, 2)], ids=["whole", "few_frames"])

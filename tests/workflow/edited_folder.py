@@ -15,7 +15,16 @@ from fixtures.tiny_training import tiny_raw
 OF_TESTS = ("test sentence", "test mask", "test footage", "test video", "test set")
 """They train nothing."""
 OF_TRAINING = ("train sentence", "train mask", "valid sentence", "valid mask")
-EDITS = (*OF_TESTS, *OF_TRAINING)
+OF_EVALUATION = ("metric", "file that predicting reads", "code that predicts")
+"""They train nothing either, and the first predicts nothing."""
+EDITS = (*OF_TESTS, *OF_TRAINING, *OF_EVALUATION)
+METRICS, PREDICT = "src/losh/evaluate/mask_metrics.py", "src/losh/inference/predict.py"
+INVERTING = """
+
+def encode_mask(mask, usual=encode_mask):
+    rows = np.arange(len(mask)) < {} + 3 * int(open("configs/rows.txt").read())
+    return usual(mask ^ rows[:, None])
+"""
 SOURCE = "data/sources/first"
 SCORES = ("metrics/eval", "metrics/main", "metrics/plots", "data/evaluate")
 
@@ -38,6 +47,7 @@ class EditedFolder(EditedProject):
         values["flow"] |= {"model": "dis"}
         (self.root / "params.yaml").write_text(yaml.safe_dump(values))
         (self.root / CRITERION).write_text(self.shipped[CRITERION] + LOSS.format(""))
+        self.shipped |= {name: (self.root / name).read_text() for name in (METRICS, PREDICT)}
         self.sparse = sparse
 
     def write(self, state):
@@ -54,6 +64,14 @@ class EditedFolder(EditedProject):
         shutil.rmtree(source := self.root / SOURCE, ignore_errors=True)
         write_folder(source, clips, [], lambda _, t: not self.sparse or t % 2)
         write_rows(source, "video,expression,split,object,set", *reversed(rows))
+        (self.root / "configs").mkdir(exist_ok=True)
+        (self.root / "configs/rows.txt").write_text(str(state["file that predicting reads"]))
+        for name, lines in {
+            METRICS: f"MASK_METRICS['own'] = lambda *_: {state['metric']}.0\n",
+            PREDICT: INVERTING.format(state["code that predicts"]),
+        }.items():
+            (self.root / name).write_text(self.shipped[name] + lines)
+        self.run("git", "add", "configs")  # an experiment refuses a file that it would lose
 
     def results(self, root=None):
         """Leave out the default's scores, which the clone has from git."""
@@ -63,7 +81,7 @@ class EditedFolder(EditedProject):
         """Return the `results` of the present files in a copy that has never run."""
         if (key := tuple(state.values())) not in self.clean_runs:
             copy = self.root.with_name("clean")
-            for name in ("src", "stages", SOURCE):
+            for name in ("src", "stages", "configs", SOURCE):
                 shutil.copytree(self.root / name, copy / name)
             for name in ("params.yaml", "dvc.yaml"):
                 shutil.copy(self.root / name, copy)

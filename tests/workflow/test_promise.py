@@ -89,7 +89,8 @@ STOPPED = "a training mask, a stop, and all edits of the tests"
 @pytest.mark.parametrize("seed", SEEDS)
 def test_an_edited_folder_gives_the_model_and_scores_of_a_clean_run(seed, tmp_path):
     rng, every = random.Random(seed), [*edited_folder.EDITS, "test video", STOPPED, UNDO]
-    edits = rng.sample(every, len(every)) if seed else ["test sentence", STOPPED]
+    brief = ["test sentence", STOPPED, *edited_folder.OF_EVALUATION[:2]]
+    edits = rng.sample(every, len(every)) if seed else brief
     project = edited_folder.EditedFolder(tmp_path, frozen=seed in (0, 1, 2), sparse=seed % 2)
     project.write(state := dict.fromkeys(edited_folder.EDITS, 0))
     project.repro(command=["repro"])
@@ -113,5 +114,7 @@ def test_an_edited_folder_gives_the_model_and_scores_of_a_clean_run(seed, tmp_pa
         assert edit == UNDO or results != before, so_far  # else this edit could show no fault
         assert edit != STOPPED or "resuming at step 1 of 2" in said, so_far
         assert edit not in edited_folder.OF_TESTS or "stages/train.py" not in said, so_far
+        assert edit not in edited_folder.OF_EVALUATION or "stages/train.py" not in said, so_far
+        assert edit != "metric" or "predict first" not in said, so_far
         assert edit not in edited_folder.OF_TRAINING or "\nepoch " in said, so_far
         before = results

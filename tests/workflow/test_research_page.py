@@ -6,6 +6,7 @@ import re
 import subprocess
 from pathlib import Path
 
+import pandas as pd
 import pytest
 import torch
 import yaml
@@ -73,6 +74,14 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
     assert "are those of the masks in checkpoints/theirs.zip" in page
     assert "over the same clips" in page and 'alt="theirs"' in page
     assert any("no scores before training" in x for line, x in said.items() if "-n idea" in line)
+    scored = pd.read_csv(root / "table.csv").query("by == 'all'").set_index("model")["mean_iou"]
+    stored = {"control": control[0], "idea": re.findall(r"\d\.\d{3}", rows["idea"])[0]}
+    assert scored.to_dict() == pytest.approx({k: float(x) for k, x in stored.items()}, abs=6e-4)
+    assert "control is run with its own code" in next(
+        x for k, x in said.items() if "losh score" in k
+    )
+    assert "predict moving_shapes" in said["dvc exp run -n control -S evaluate.write_masks=true"]
+    assert "predict moving_shapes" not in said["dvc exp run -n recall"]
     assert " recall " in said["losh compare -A"].splitlines()[0]
     assert "recall" in json.loads((root / "data/evaluate/moving_shapes/intervals.json").read_text())
     assert "train:" not in said["dvc exp run -n recall"].partition("are in order")[2]

@@ -25,12 +25,16 @@ from losh.core.runtime.precision import tf32_products
 from losh.data.clips.dataset import LoadedClip
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
+from losh.evaluate.evaluation import predict_dataset
+from losh.evaluate.metric_names import require_free_names
 from losh.evaluate.protocols import protocol_of
+from losh.evaluate.request import Request
 from losh.evaluate.setup import DatasetSetup
-from losh.inference.cached_features import UncachedSize
 from losh.inference.factory import network_segmenter
+from losh.inference.finished_parts import FinishedParts
+from losh.inference.job import Job, ModelFile
 from losh.inference.network import NetworkSegmenter
-from losh.inference.options import Options
+from losh.inference.options import Options, UncachedSize
 from losh.inference.predictor import Predictor
 from losh.train.clip_training import validate
 
@@ -97,6 +101,7 @@ def _score_items(predictor: Predictor, clips: Any) -> dict[str, float]:
 def _score_dataset(params: Params, network: nn.Module, root: Path, name: str) -> dict[str, Any]:
     store = FrameStore(root / "frames" / name)
     protocol = protocol_of(store.index)
+    require_free_names()
     table = read_expressions(root / "short_text" / f"{name}.csv")
     # A user's loop logs each score as a number, and the baselines of a folder are a section.
     trivial = params.evaluate.trivial and not protocol.own_data
@@ -107,8 +112,10 @@ def _score_dataset(params: Params, network: nn.Module, root: Path, name: str) ->
     rules["features"] = root / "features" / name if params.caches_frames else None
     with _evaluating(params, network, **rules) as model, tempfile.TemporaryDirectory() as out:
         alone = Processes(0, 1, model.predictor.texts.device)
-        setup = DatasetSetup(store, root, quiet, alone, Path(out)).with_model(model)
-        result = protocol.score_dataset(setup, table, name)
+        data = DatasetSetup(store, root, quiet, alone, Path(out))
+        job = Job(ModelFile(Path(), model.config, ""), quiet, store, root, load=lambda: model)
+        masks = predict_dataset(data, Request(job), protocol, table, FinishedParts(Path(out)))
+        result = protocol.score_dataset(data.with_masks(masks), table, name)
     scored = sum(row.overlap is not None for row in result.rows)
     return result.metrics | {"samples": scored, "skipped": len(result.skipped)}
 

@@ -8,13 +8,8 @@ import sys
 from pathlib import Path
 
 from losh.core.runtime.files import is_file
-from losh.core.runtime.layout import PACKAGE, ROOT, SHIPPED, SOURCE
+from losh.core.runtime.layout import PACKAGE, ROOT, SHIPPED, SOURCE, is_repository
 from losh.errors import UserError
-
-
-def is_repository(folder: Path) -> bool:
-    """Whether a folder is the root of a clone, or a project of `losh init`."""
-    return (folder / "dvc.yaml").is_file() and (folder / "params.yaml").is_file()
 
 
 def require_repository(command: str) -> None:

@@ -7,7 +7,7 @@ import typer
 
 from losh.commands import require_repository
 from losh.core.params import short_text_modes
-from losh.core.runtime.layout import DEFAULT_MODEL
+from losh.core.runtime.layout import DEFAULT_MODEL, is_repository
 from losh.errors import UserError
 
 app = typer.Typer()
@@ -230,12 +230,19 @@ def score(
         list[Path] | None,
         typer.Option("--out", "-o", help="all tables as .csv, or the main one as .md or .tex"),
     ] = None,
+    split: Annotated[str | None, typer.Option(help="only this one, such as test")] = None,
+    allow_missing: Annotated[
+        bool, typer.Option("--allow-missing", help="count missing masks as empty")
+    ] = False,
     overwrite: Overwrite = False,
 ) -> None:
     """Score any models on today's labels, in one table."""
+    from losh.core.reuse.cache_key import StartingCode
+
+    code = StartingCode()
     from losh.experiments.score.command import score_models
 
-    score_models(folder, model, out or (), overwrite)
+    score_models(folder, model, out or (), overwrite, split, allow_missing, code)
 
 
 @app.command()
@@ -260,10 +267,12 @@ def disk(
     yes: Annotated[bool, typer.Option("--yes", help="do not ask on a terminal")] = False,
 ) -> None:
     """Show the space that DVC's cache and scratch/ take."""
-    require_repository("losh disk")
-    from losh.commands.disk import show_disk
+    from losh.commands.disk import show_disk, show_user_cache
 
-    show_disk(free, own_cache, yes)
+    if is_repository(Path()):
+        show_disk(free, own_cache, yes)
+    else:
+        show_user_cache(free, yes)
 
 
 @app.command()

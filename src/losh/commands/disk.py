@@ -13,7 +13,7 @@ from losh.checks.disk import as_size
 from losh.commands.unused_outputs import Unused, find_unused, in_copies
 from losh.core.reuse.added_files import INDEXED
 from losh.core.reuse.dvc_files import cached_file, dvc_cache
-from losh.core.reuse.store import item_folders, release_items, remove_files, unheld_files
+from losh.core.reuse.store import FOLDERS, item_folders, release_items, remove_files, unheld_files
 from losh.core.runtime.files import HIDDEN, LOST, exists, is_dir, is_file, paths_below
 from losh.core.runtime.layout import SCRATCH, user_cache
 from losh.core.runtime.locks import keep_newest, locked
@@ -35,9 +35,7 @@ def show_disk(free: bool = False, own_cache: bool = False, yes: bool = False) ->
     sizes = _sizes()
     if free:
         _require_sole_use(own_cache)
-        # A notebook's cell has a terminal, into which nobody can type.
-        can_ask = sys.stdin.isatty() and sys.stdout.isatty() and "JPY_PARENT_PID" not in os.environ
-        _free(own_cache, ask=can_ask and not yes)
+        _free(own_cache, ask=_can_ask() and not yes)
         before, sizes = sum(sizes.values()), _sizes()
         print(f"freed {as_size(before - sum(sizes.values()))}\n")
     rows = [(as_size(size), name) for name, size in sizes.items() if size >= 50_000]
@@ -50,6 +48,23 @@ def show_disk(free: bool = False, own_cache: bool = False, yes: bool = False) ->
         print(f"{user_cache()} is not counted: {file_failure(error)}")
     if not free:
         print("To free an experiment's space: `dvc exp remove NAME && losh disk --free`")
+
+
+def show_user_cache(free: bool = False, yes: bool = False) -> None:
+    """Outside a project, print the size of what `losh score` keeps there; see `show_disk`."""
+    scratch = user_cache() / SCRATCH
+    size = _size_below(scratch, set())
+    print(f"{scratch} has {as_size(size)} of frames and masks that `losh score` has prepared.")
+    if not free:
+        print("`losh disk --free` removes them. In a project's folder, it shows that project.")
+    elif yes or not _can_ask() or typer.confirm("Remove these?"):
+        keep_newest([x for pattern in ("score/*/", *FOLDERS) for x in scratch.glob(pattern)], 0)
+        print(f"freed {as_size(size - _size_below(scratch, set()))}")
+
+
+def _can_ask() -> bool:
+    # A notebook's cell has a terminal, into which nobody can type.
+    return sys.stdin.isatty() and sys.stdout.isatty() and "JPY_PARENT_PID" not in os.environ
 
 
 def _sizes() -> dict[str, int]:

@@ -9,10 +9,9 @@ from importlib.metadata import PackageNotFoundError, requires, version
 from pathlib import Path
 
 from losh import __version__
-from losh.commands import is_repository
 from losh.core.runtime.git import git, text_at
 from losh.core.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
-from losh.core.runtime.layout import DEFAULT_MODEL
+from losh.core.runtime.layout import DEFAULT_MODEL, is_repository
 from losh.core.runtime.machine import (
     asked_device,
     check_device,

@@ -19,10 +19,10 @@ from losh.evaluate.average_precision import Queries, average_precision, queries_
 from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_stability
 from losh.evaluate.mask_files import MaskNames, mask_png
 from losh.evaluate.mask_metrics import measure_mask
-from losh.evaluate.masks import SampleMasks
 from losh.evaluate.oracles import GROUPS, SINGLE_FRAME, Baselines, expected_scores
-from losh.evaluate.score_cache import Part
 from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, ShownMask, ShownSample
+from losh.inference.finished_parts import Part
+from losh.inference.masks import SampleMasks
 from losh.inference.segmenter import SampleSet, frame_of
 
 MODEL = "LoSh"
@@ -46,7 +46,7 @@ def score_samples(setup: ModelSetup, samples: list[Sample]) -> Result:
     The best query's mask gives the IoUs and precisions. mAP is computed from all queries' masks, as
     published, and from the best query's alone (ours).
     """
-    share = slice(setup.processes.rank, None, setup.processes.world)
+    share = setup.processes.share
     skipped = list[str]() if setup.params.on_error == "skip" else None
     own = _score_share(setup, SampleSet(samples, setup.store, setup.root, share, skipped))
     shares = setup.processes.gather((own, skipped or []))
@@ -71,7 +71,7 @@ def _score_share(setup: ModelSetup, wanted: SampleSet) -> dict[Sample, ScoredSam
 
     def key(batch: list[Sample]) -> list[Any]:
         asked = [(vars(replace(one, expression_set="")), identity(one.video)) for one in batch]
-        return [wanted.texts_digest, asked]
+        return asked
 
     def keep(batch: list[Sample]) -> None:
         part = Part([scored[one] for one in batch])
@@ -92,10 +92,6 @@ def _score_share(setup: ModelSetup, wanted: SampleSet) -> dict[Sample, ScoredSam
             if all(one in scored for one in batch_of[sample]):
                 keep(batch_of[sample])
             bar.update()
-    for batch in batches if wanted.skipped else ():
-        # Kept for masks.zip. The key names fewer samples, so no later run resumes from it.
-        if 0 < len(rest := [one for one in batch if one in scored]) < len(batch):
-            keep(rest)
     return scored
 
 

@@ -22,6 +22,7 @@ from losh.core.media.masks import areas_of, decode, iou
 from losh.core.media.resizing import resize_frame, resize_mask
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import atomic_write, write_json
+from losh.data.clips.samples import Sample
 from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.overlays import TINT, TRUTH, draw_masks, encode_jpeg, enlarged, grey
 from losh.evaluate.setup import (
@@ -32,8 +33,6 @@ from losh.evaluate.setup import (
     ShownMask,
     ShownSample,
 )
-from losh.inference.segmenter import SampleSet
-from losh.networks.losh.structures import size_of
 
 STRIPS = 9
 """Strips at most: three of each group fit a page that people still scroll through."""
@@ -52,9 +51,7 @@ def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
     pictures/ holds an overlay of each; file names begin with the quality. cases/ holds the strips
     of up to nine of them and of the worst of each outcome, and cases.json, which names their files.
     """
-    # Rows without a mask to show are without a score: their true masks are not public.
-    ranked = sorted((row for row in rows if row.shown), key=lambda row: (row.quality, row.key))
-    count, folder = setup.params.pictures, setup.out / "cases"
+    ranked, count, folder = _ranked(rows), setup.params.pictures, setup.out / "cases"
     for earlier in (setup.out / "pictures", folder):  # DVC removes them, torchrun does not
         shutil.rmtree(earlier, ignore_errors=True)
     for _, row in choose(ranked, count):
@@ -105,6 +102,21 @@ def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
         )
     if ranked:
         write_json(folder / "cases.json", cases)
+
+
+def _ranked(rows: list[ExpressionRow]) -> list[ExpressionRow]:
+    # Rows without a mask to show are without a score: their true masks are not public.
+    return sorted((row for row in rows if row.shown), key=lambda row: (row.quality, row.key))
+
+
+def samples_of_strips(setup: DatasetSetup, rows: list[ExpressionRow]) -> list[Sample]:
+    """Return the samples whose strips show each stream, even one that the rule does not run.
+
+    None of a user's folder, where an edit of one video must predict no other.
+    """
+    count = 0 if setup.store.traits.is_edited else min(setup.params.pictures, STRIPS)
+    shown = (row.shown for _, row in choose(_ranked(rows), count)) if count else ()
+    return [one.sample for one in shown if isinstance(one, ShownSample)]
 
 
 def _over_time(row: ExpressionRow, frames: list[ExpressionRow]) -> dict[str, Any]:
@@ -247,7 +259,7 @@ def draw_strip(setup: DatasetSetup, row: ExpressionRow, shown: ShownMask) -> Ite
     frame = grey(_small(store.frame(row.video, t)))
     truth = store.annotation(row.video, t).get(row.instance)
     if truth is not None:
-        picture = overlay(frame, resize_mask(truth, size_of(frame.shape[:2])), TRUTH, TINT)
+        picture = overlay(frame, resize_mask(truth, (frame.shape[0], frame.shape[1])), TRUTH, TINT)
         yield {"name": "truth", "label": "truth"}, picture
     masks, scored = _masks_of(setup, shown)
     for name in (name for name in MASKS if name in masks):
@@ -274,22 +286,17 @@ def _partner(store: FrameStore, row: ExpressionRow, rows: list[ExpressionRow]) -
 
 
 def _masks_of(setup: DatasetSetup, shown: ShownMask) -> tuple[dict[str, np.ndarray], str]:
-    """Return the masks of MASKS that there are, bool [H, W] each, and which of them is scored.
-
-    Where the rule reads the long stream alone, evaluation does not run the short one. The few
-    windows that are shown then get that stream, with the query that both prefer. Not so in a user's
-    folder, where an edit of one video must predict no other.
-    """
+    """Return the masks of MASKS that there are, bool [H, W] each, and which of them is scored."""
     scored = decode(shown.scored)
     if shown.streams:
         streams = {name: decode(code) for name, code in shown.streams.items()}
         return streams | {"joint": scored}, "joint"
-    model = setup.model if isinstance(setup, ModelSetup) else None
-    both = model.with_both_streams() if model else None
-    if both is None or not isinstance(shown, ShownSample) or setup.store.traits.is_edited:
+    both = None
+    if isinstance(setup, ModelSetup) and isinstance(shown, ShownSample):
+        both = setup.streams.get(shown.sample)
+    if both is None:
         return {"joint": scored}, "joint"
-    [(_, predicted)] = both.annotated_frames(SampleSet([shown.sample], setup.store, setup.root))
-    short, joint = predicted.streams[1], predicted.masks[predicted.best]
+    short, joint = decode(both.streams[1]), decode(both.masks[both.best])
     return {"long": scored, "short": short, "joint": joint}, "long"
 
 

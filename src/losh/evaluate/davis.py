@@ -1,7 +1,7 @@
 """The unsupervised task of the DAVIS benchmark, and means of J and F.
 
 Papers print Refer-DAVIS17 by the unsupervised task, whose input is a label map for each frame
-(`label_map`, by the inference script that the published systems share):
+(`predict.label_map`, by the inference script that the published systems share):
 
 * The objects are 1 to the largest id in the first annotated frame; every frame counts.
 * J and F of each predicted with each true object are averaged over the frames, and the assignment
@@ -24,22 +24,6 @@ def mean_scores(scores: Iterable[JF]) -> dict[str, float]:
     # fsum: the same to the last bit in whatever order processes send them.
     j, f = fsum(js) / len(js), fsum(fs) / len(fs)
     return {"j": j, "f": f, "j_and_f": (j + f) / 2}
-
-
-def label_map(probabilities: np.ndarray) -> np.ndarray:
-    """Put all objects into one label map.
-
-    As published, probabilities under 0.5 are no object's, and each pixel takes the largest.
-
-    Args:
-        probabilities: float `[P, H, W]`, of P objects, in the order of their labels.
-
-    Returns:
-        uint8 `[H, W]`: 0 background, p + 1 for object p; of equal probabilities the first object's.
-    """
-    labels = (probabilities.argmax(axis=0) + 1).astype(np.uint8)
-    labels[probabilities.max(axis=0) < 0.5] = 0
-    return labels
 
 
 class UnsupervisedVideo:

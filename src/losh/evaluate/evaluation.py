@@ -1,6 +1,6 @@
 """Stage evaluate: score the trained model on one dataset by its published protocol.
 
-`score_masks` joins the two steps. The stage, the scores before training, given masks and
+`predict_and_score` takes the two steps in turn. The stage, the scores before training and
 `losh score` all go through it.
 """
 
@@ -12,35 +12,35 @@ import pandas as pd
 
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams, Params, ZeroShotParams
-from losh.core.reuse.cache_key import say_reused
-from losh.core.runtime.distributed import require_shared_folder, stop
-from losh.core.runtime.distributed import start as start_processes
-from losh.core.runtime.hashes import fingerprint
+from losh.core.reuse.cache_key import Edited, StartingCode, say_reused
+from losh.core.runtime.files import is_file
+from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.layout import SCRATCH
-from losh.core.runtime.precision import tf32_products
+from losh.core.runtime.locks import prune
+from losh.core.runtime.ranks import require_shared_folder
 from losh.core.stage.entry import scratch_of
 from losh.errors import UserError
+from losh.evaluate.cases import samples_of_strips
 from losh.evaluate.given_masks import GivenMasks
-from losh.evaluate.main_scores import GIVEN
-from losh.evaluate.mask_files import MASKS_ZIP, merge_submissions
-from losh.evaluate.masks import MaskSource
-from losh.evaluate.predicting import ModelMasks
-from losh.evaluate.protocols import protocol_of
+from losh.evaluate.main_scores import GIVEN, READ_AS
+from losh.evaluate.mask_files import MASKS_ZIP, masks_digest, merge_submissions
+from losh.evaluate.masks import KeptMasks
+from losh.evaluate.metric_names import require_free_names
+from losh.evaluate.protocols import Protocol, protocol_of
 from losh.evaluate.request import Request, Scored
 from losh.evaluate.result_files import write_result
-from losh.evaluate.score_cache import FinishedParts, finished_parts
 from losh.evaluate.setup import DatasetSetup, ModelSetup, Result
 from losh.evaluate.subset import mark_trial
 from losh.evaluate.untrained import Untrained, without_outputs
-from losh.inference.cached_features import open_features
-from losh.inference.segmenter import Segmenter
+from losh.inference.finished_parts import FinishedParts, finished_parts
+from losh.inference.job import Job, ModelFile
+from losh.inference.predict import predict_streams
 from losh.model_kinds import kind_of
-from losh.networks.losh.checkpoint import read_model_file
-from losh.networks.losh.header import FINE_TUNED, GIVEN_MASKS
+from losh.networks.losh.header import FINE_TUNED, GIVEN_MASKS, config_of
 
 
-def run_stage(params: Params, name: str) -> None:
+def run_stage(params: Params, name: str, code: StartingCode) -> None:
     """Run the stage in one of its processes."""
     scores = evaluate(
         name,
@@ -50,6 +50,7 @@ def run_stage(params: Params, name: str) -> None:
         scratch=scratch_of(params),
         has_others=len(params.datasets) > 1,
         keeps=True,
+        code=code,
     )
     mark_trial(scores, name, params.trial)
 
@@ -65,6 +66,7 @@ def evaluate(
     scratch: Path = SCRATCH,
     has_others: bool = False,
     keeps: bool = False,
+    code: StartingCode | None = None,
 ) -> dict[str, Any]:
     """Score data/model/model.safetensors (or `model`) on dataset `name`.
 
@@ -85,108 +87,154 @@ def evaluate(
         has_others: whether there are other datasets. Another method's masks may then omit this one.
         keeps: keep these for later evaluations. A user's program cannot, since it may change the
             code in memory.
+        code: see `Job`.
     """
-    processes = start_processes()
+    from losh.core.runtime import distributed  # imports torch, which `losh score` may do without
+
+    processes = distributed.start()
     try:
         out = root / "evaluate" / name
         require_shared_folder(out, processes)
         data = DatasetSetup(FrameStore(root / "frames" / name), root, params, processes, out)
         path = model_file(Path(model or root / "model" / "model.safetensors"))
-        config = read_model_file(path, weights=False)[0] if path.is_file() else {}
-        if not (given := config.get(GIVEN_MASKS, {})):
+        if not (given := config_of(path).get(GIVEN_MASKS, {})):
             path = _file_of_epoch(path, params.epoch)
-        zero_shot, whole = zero_shot or ZeroShotParams(), given.get("whole_videos", False)
-        request = Request(path, config, zero_shot, start, scratch, has_others, keeps, whole)
+        file = ModelFile.of(path)
+        zero_shot = zero_shot or ZeroShotParams()
+        job = Job(file, params, data.store, root, processes.device, zero_shot, scratch, code=code)
+        request = Request(job, start, has_others, keeps, given.get("whole_videos", False))
         setup, result = kind_of(path).part("scorer", score_model)(data, request)
         return write_result(setup, result, metrics) if processes.is_main else {}
     finally:
-        stop()
+        distributed.stop()
 
 
 def score_model(data: DatasetSetup, request: Request) -> Scored:
     """Score a model or given masks and, if asked, the weights before training."""
     if request.masks:
         return _score_given(replace(data, submits=False), request, request.masks)
-    setup, result = score_masks(data, request, model := request.segmenter(data))
-    if data.params.untrained and request.start and model.network and request.config.get(FINE_TUNED):
+    job, (setup, result) = request.job, predict_and_score(data, request)
+    is_tuned = job.has_network and job.model.config.get(FINE_TUNED)
+    if data.params.untrained and request.start and is_tuned:
         # For the windows that the training gave them.
-        config = read_model_file(request.start, weights=False)[0]
-        config["window"] = request.config["window"]
-        of_start = replace(request, model=request.start, config=config)
-        if start := _load_start(data, of_start):
-            score_untrained(data, of_start, start).add_to(result)
+        file, window = ModelFile.of(request.start), job.model.config["window"]
+        start = replace(job, model=replace(file, config=file.config | {"window": window}))
+        if _can_run(start, data):
+            score_untrained(data, replace(request, job=start)).add_to(result)
     return setup, result
 
 
-def score_masks(
-    data: DatasetSetup,
-    request: Request,
-    source: Segmenter | MaskSource,
-    expressions: pd.DataFrame | None = None,
-    title: str = "",
+def predict_and_score(
+    data: DatasetSetup, request: Request, expressions: pd.DataFrame | None = None, title: str = ""
 ) -> tuple[ModelSetup, Result]:
-    """Get the masks of a dataset's expressions, and score them; both only as far as none are kept.
+    """Predict the masks of a dataset's expressions, and score them, as far as neither is kept.
 
     Args:
-        source: the request's model, or given masks.
         expressions: None: all.
         title: follows the dataset's name in messages.
     """
-    processes, protocol = data.processes, protocol_of(data.store.index, request.whole_videos)
-    name = fingerprint(request.identity(data), request.keeps) if processes.is_main else ""
-    out = data.root / "evaluate" / data.name
-    with finished_parts(request.scratch, name, processes, out, request.keeps) as scores:
-        masks = FinishedParts(scores.folder, out)
-        if isinstance(source, Segmenter):
-            source = ModelMasks(source, data.store, data.root, masks)
-        setup = data.with_masks(source, scores)
-        table = data.expressions() if expressions is None else expressions
-        with tf32_products(data.params.tf32):
-            result = protocol.score_dataset(setup, table, f"{data.name} {title}".strip())
-        shares = processes.gather((scores.files, scores.reused, masks.reused))
-        if processes.is_main:
-            files, *counts = zip(*shares, strict=True)
-            _write_masks(setup, parts := [file for some in files for file in some])
-            _say_reused(data.name, title, len(parts), *map(sum, counts))
+    require_free_names()
+    job, processes, out = request.job, data.processes, data.root / "evaluate" / data.name
+    protocol = protocol_of(data.store.index, request.whole_videos)
+    table = data.expressions() if expressions is None else expressions
+    name, code = fingerprint(request.name(job), request.keeps), request.scoring_digest()
+    with finished_parts(job.scratch, name, processes, out, request.keeps) as scores:
+        kept = FinishedParts(scores.folder, out)
+        masks = predict_dataset(data, request, protocol, table, kept)
+        setup = data.with_masks(masks, finished=scores, code=code, job=job)
+        result = score(setup, protocol, table, title, kept.reused)
+        for sample in samples_of_strips(data, result.rows) if processes.is_main else ():
+            setup.streams[sample] = predict_streams(job, sample, kept)
     return setup, result
+
+
+def predict_dataset(
+    data: DatasetSetup,
+    request: Request,
+    protocol: Protocol,
+    table: pd.DataFrame,
+    kept: FinishedParts,
+) -> KeptMasks:
+    """Put the masks that a protocol needs into a model's folder, each process its share."""
+    own = [
+        request.predict(
+            request.job, protocol.wanted(data, rows), protocol.form, kept, data.processes
+        )
+        for rows in protocol.parts(table).values()
+    ]
+    assert kept.folder is not None
+    return KeptMasks(kept.folder, (one for some in data.processes.gather(own) for one in some))
+
+
+def score(
+    setup: ModelSetup, protocol: Protocol, table: pd.DataFrame, title: str = "", kept_masks: int = 0
+) -> Result:
+    """Score the masks of a dataset's expressions, as far as their scores are not kept.
+
+    Args:
+        kept_masks: how many videos or batches this process did not predict, for the message.
+    """
+    result = protocol.score_dataset(setup, table, f"{setup.name} {title}".strip())
+    shares = setup.processes.gather((setup.finished.files, setup.finished.reused, kept_masks))
+    if setup.processes.is_main:
+        files, scores, masks = zip(*shares, strict=True)
+        _write_masks(setup, parts := [file for some in files for file in some])
+        more = max(0, min(sum(masks), len(parts)) - sum(scores))
+        _say_reused(setup.name, title, len(parts), sum(scores), more)
+    return result
 
 
 def score_untrained(
-    data: DatasetSetup, request: Request, model: Segmenter, expressions: pd.DataFrame | None = None
+    data: DatasetSetup, request: Request, expressions: pd.DataFrame | None = None
 ) -> Untrained:
-    """Score a training's start or `request.part`, without outputs; experiments share the work."""
-    title = f"by {request.part} alone" if request.part else "before training"
+    """Score a training's start or a model's part, without outputs; experiments share the work."""
+    title = f"by {request.job.part} alone" if request.job.part else "before training"
     with without_outputs(data) as plain:
-        return Untrained(score_masks(plain, request, model, expressions, title)[1])
+        return Untrained(predict_and_score(plain, request, expressions, title)[1])
 
 
 def _score_given(data: DatasetSetup, request: Request, path: Path) -> Scored:
-    masks = GivenMasks(path, data)
+    require_free_names()
+    job, processes, table = request.job, data.processes, data.expressions()
+    digest, masks = masks_digest(path, job.scratch), GivenMasks(path, data)
     if request.has_others and not masks.files.mentions(data.store.videos):
-        setup, result = data.with_masks(masks, FinishedParts()), Result()
-        notes = [f"it has no video of {data.name}, which gets no scores"]
+        setup, result = data.with_masks(masks), Result()
+        if processes.is_main:
+            print(f"note: {path}: it has no video of {data.name}, which gets no scores")
     else:
-        notes = masks.layout.notes
-        setup, result = score_masks(data, request, masks)
-    for note in notes if data.processes.is_main else ():
-        print(f"note: {path}: {note}")
-    result.metrics[GIVEN] = request.config[GIVEN_MASKS]["path"]
+        masks.check(table)
+        # How the files are named is told from all videos and sentences together.
+        asked = content_digest(data.store.root / "index.json"), table.to_csv()
+        name = fingerprint(request.scoring_digest(), digest, asked, masks.skips, request.keeps)
+        out = data.root / "evaluate" / data.name
+        with finished_parts(job.scratch, name, processes, out, request.keeps) as scores:
+            setup = data.with_masks(masks, finished=scores)
+            try:
+                result = score(setup, protocol_of(data.store.index, request.whole_videos), table)
+            finally:  # also after Ctrl-C
+                if scores.folder and masks_digest(path, job.scratch) != digest:
+                    prune(scores.folder, keep=set())
+                    raise UserError(f"{path} changed while it was scored", "Run the command again")
+        result.metrics |= {READ_AS: "; ".join(masks.notes)} if masks.notes else {}
+    result.metrics[GIVEN] = job.model.config[GIVEN_MASKS]["path"]
     return setup, result
 
 
-def _load_start(data: DatasetSetup, request: Request) -> Segmenter | None:
-    """Return None if it has other layers or frozen encoders, as `train.start_without` allows."""
+def _can_run(start: Job, data: DatasetSetup) -> bool:
+    """Return False if it has other layers or frozen encoders, as `train.start_without` allows."""
+    from losh.inference.cached_features import open_features
+
     try:
-        segmenter = request.segmenter(data)
-        if segmenter.network:
-            segmenter.network.config["window"] = request.config["window"]
-            predictor = segmenter.network.predictor
+        if network := start.segmenter.network:
+            predictor = network.predictor
             open_features(predictor.model, predictor.input_size, data.root, [data.name])
+    except Edited:
+        raise
     except UserError as error:
         if data.processes.is_main:
             print(f"note: there are no scores before training, since {error.what}")
-        return None
-    return segmenter
+        return False
+    return True
 
 
 def _write_masks(setup: DatasetSetup, parts: list[Path]) -> None:
@@ -202,12 +250,17 @@ def _say_reused(name: str, title: str, total: int, scores: int, masks: int) -> N
         say_reused(f"evaluate@{name}", what + f", and the masks of {masks} more" * bool(masks))
 
 
+def epoch_file(epoch: int | str) -> str:
+    """Return the name of the file in data/model that `evaluate.epoch` names."""
+    return "last.safetensors" if epoch == "last" else f"epoch_{epoch}.safetensors"
+
+
 def _file_of_epoch(best: Path, epoch: int | str | None) -> Path:
     """Return the model file that `evaluate.epoch` names."""
     if epoch is None:
         return best
-    path = best.with_name("last.safetensors" if epoch == "last" else f"epoch_{epoch}.safetensors")
-    if not path.is_file():
+    path = best.with_name(epoch_file(epoch))
+    if not is_file(path):
         kept = [file.stem.removeprefix("epoch_") for file in best.parent.glob("epoch_*")]
         choices = ", ".join(["null", "last", *sorted(kept, key=lambda k: (len(k), k))])
         raise UserError(

@@ -16,9 +16,10 @@ from losh.errors import UserError
 from losh.evaluate.mask_files import LAYOUT, Closed, MaskFiles
 from losh.evaluate.mask_folders import expression_key
 from losh.evaluate.mask_layout import MaskLayout
-from losh.evaluate.masks import FrameMask, MaskSource, SampleMasks, VideoMasks
+from losh.evaluate.masks import MaskSource
 from losh.evaluate.own_masks import OwnMasks
 from losh.evaluate.setup import DatasetSetup
+from losh.inference.masks import FrameMask, SampleMasks, VideoMasks
 from losh.inference.segmenter import SampleSet, frame_of
 
 MOST_PROPOSALS = 20
@@ -55,11 +56,6 @@ class GivenMasks(MaskSource):
         table, videos = self.data.expressions(), self.store.videos
         scored = {*table.loc[table["split"] != "train", "video"]}
         return table[table["video"].isin({x for x in scored if videos.get(x, {}).get("annotated")})]
-
-    @cached_property
-    def layout(self) -> MaskLayout:
-        """How the files of all scored videos are named."""
-        return self._judge(self._table["video"])
 
     @property
     def notes(self) -> list[str]:

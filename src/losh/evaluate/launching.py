@@ -3,6 +3,7 @@
 from functools import partial
 
 from losh.core.params import Params
+from losh.core.reuse.cache_key import StartingCode
 from losh.core.runtime.distributed import launch, processes_wanted
 
 
@@ -12,6 +13,7 @@ def launch_evaluation(params: Params, name: str) -> None:
 
 
 def _in_one_process(params: Params, name: str) -> None:
+    code = StartingCode()
     from losh.evaluate.evaluation import run_stage
 
-    run_stage(params, name)
+    run_stage(params, name, code)

@@ -10,7 +10,9 @@ BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box
 SUBSET, GIVEN, VARIANT, LOWERED = "subset", "given_masks", "scored_with", "out_of_memory"
 GAPS, ASSUMED, NO_OBJECT = "missing_masks", "assumes", "without_object"
 PUBLISHED, MODEL_LABELS, REFUSED = "beside_published", "model_labelled", "refused"
-SUBMISSION = "submission"
+SUBMISSION, READ_AS = "submission", "read_as"
+LEARNT_VIDEOS, NOT_AS_RUN = "learnt_videos", "not_as_run"
+"""Only in the tables of `losh score`."""
 SCORED = "scored_samples"
 """Split -> the name of its scored samples, made by `losh.data.sample_digest`."""
 ABSENT_SAMPLES = "absent_samples"
@@ -20,6 +22,9 @@ ABSENT_FRAMES = "left_out_frames"
 MARKS = {
     SUBSET: "are a subset's: {}",
     GIVEN: "are those of the masks in {}; no model was run",
+    READ_AS: "rest on how the files were read: {}",
+    LEARNT_VIDEOS: "leave out {}",
+    NOT_AS_RUN: "may differ from the run's own: {}",
     VARIANT: "are of {}",
     LOWERED: "can differ on a larger device: {}",
     GAPS: "have gaps: {}",

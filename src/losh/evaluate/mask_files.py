@@ -135,7 +135,7 @@ def masks_digest(path: Path, scratch: Path = SCRATCH) -> str:
     folders = (folders | {*map(os.path.dirname, folders)}) - {"", "."}
     # Manifests are hidden, but say which sentences the masks are of.
     manifests = [(f"{name}/", manifest_of(path / name)) for name in sorted(folders)]
-    with remembered(path, scratch) as digests:
+    with remembered(path, scratch, trusts_links=False) as digests:
         return digests.of([*files, *manifests])
 
 

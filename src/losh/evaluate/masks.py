@@ -1,89 +1,22 @@
-"""What the first step of an evaluation hands to the second: masks as run lengths."""
-
-from __future__ import annotations
+"""Where scoring gets its masks: from the files of `predict`, or from those of another method."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pandas as pd
 
-from losh.core.media.masks import Rle
 from losh.data.clips.samples import Sample
-from losh.inference.segmenter import SampleSet, Segmenter
-
-
-@dataclass
-class Cost:
-    """How a video or batch was predicted."""
-
-    seconds: float | None = None
-    """Per frame, for all its sentences; None for given masks."""
-    had_cache: bool = False
-    """Whether earlier stages had done a part of the work, which `seconds` then lacks."""
-    lowered_to: int | None = None
-    """Frames per chunk or samples per batch, where memory ran out for the asked number."""
-
-
-@dataclass
-class FrameMask:
-    """A sentence's mask in one frame, at the size of the annotation or else of the frame."""
-
-    mask: Rle
-    score: float | None = None
-    streams: list[Rle] = field(default_factory=list)
-    """In the frame that the report shows: the mask of each of several streams alone."""
-    objects: list[Rle] | None = None
-    """The objects whose union it is; None if the model does not keep them apart."""
-    outlines: list[Rle] | None = None
-    """The candidates whose tracks start here; None if the model has no candidates."""
-    is_start: bool = False
-    """Whether the track of the chosen candidate starts here."""
-    is_gap: bool = False
-    """Whether a given mask was missing or unreadable, and counts as empty."""
-    refusal: str = ""
-    """See `refusal_of`."""
-
-
-@dataclass
-class VideoMasks:
-    """The masks of a video's sentences."""
-
-    frames: dict[int, list[FrameMask]]
-    """Frame -> one for each sentence. It has at least the annotated frames."""
-    labels: dict[int, dict[int, Rle]] | None = None
-    """DAVIS's label maps: annotated frame -> label -> its pixels."""
-    most_labels: int = 0
-    scores_zero: bool = False
-    """Whether J and F are 0 even without the object: MeViS's rule for a missing video."""
-    cost: Cost = field(default_factory=Cost)
-
-
-@dataclass
-class SampleMasks:
-    """The masks of all of a sample's queries in its annotated frame, at the annotation's size."""
-
-    masks: list[Rle]
-    scores: list[float] | None = None
-    """None for given masks."""
-    best: int = 0
-    """Index of the query whose mask is scored."""
-    streams: list[Rle] = field(default_factory=list)
-    """The best query's mask by each of several streams alone."""
-    is_gap: bool = False
-    """As in `FrameMask`."""
-    cost: Cost = field(default_factory=Cost)
+from losh.errors import UserError
+from losh.inference.finished_parts import read_masks
+from losh.inference.masks import Predicted, SampleMasks, VideoMasks, name_of
+from losh.inference.segmenter import SampleSet
 
 
 class MaskSource(ABC):
-    """Gives the masks of one dataset.
-
-    Attributes:
-        model: the one that predicts them; None for given masks.
-    """
-
-    model: Segmenter | None = None
+    """Gives the masks of one dataset."""
 
     def expect(self, expressions: pd.DataFrame, label_maps: bool) -> bool:
         """Get ready for these expressions' whole videos; return whether label maps will come."""
@@ -98,7 +31,7 @@ class MaskSource(ABC):
         """
 
     def batches(self, wanted: SampleSet) -> list[list[Sample]]:
-        """Return this process's samples, in the groups that are masked together."""
+        """Return this process's samples, in the groups whose scores are kept together."""
         return wanted.by_video()
 
     @abstractmethod
@@ -110,3 +43,53 @@ class MaskSource(ABC):
     def identity(self, video: str) -> Any:
         """Return JSON values of a video's data, besides its frames, that decide its masks."""
         return None
+
+
+class KeptMasks(MaskSource):
+    """Reads what `predict` has left in a model's folder, in all processes."""
+
+    def __init__(self, folder: Path, predicted: Iterable[Predicted]) -> None:
+        self.folder, self._failures = folder, dict[str, str]()
+        self._places: dict[str, tuple[str, int]] = {}
+        self._identities: dict[str, set[tuple[str, ...]]] = {}
+        for one in predicted:
+            self._failures |= one.failures
+            for part in one.parts:
+                for place, name in enumerate(part.names):
+                    self._places[name] = part.file, place
+                    of_video = self._identities.setdefault(name.partition("/")[0], set())
+                    of_video.add((part.file, *part.made_from))
+
+    def identity(self, video: str) -> Any:
+        """See MaskSource."""
+        return sorted(self._identities.get(video.partition("/")[0], ()))
+
+    def of_video(self, video: str, expressions: pd.DataFrame, label_maps: bool) -> VideoMasks:
+        """See MaskSource."""
+        names = [*map(name_of, expressions.itertuples())]
+        if names[0] in self._failures:
+            raise UserError(self._failures[names[0]])
+        files, places = zip(*map(self._places.__getitem__, names), strict=True)
+        masks = read_masks(self.folder / files[0], VideoMasks)
+        frames = {t: [found[i] for i in places] for t, found in masks.frames.items()}
+        return replace(masks, frames=frames)
+
+    def batches(self, wanted: SampleSet) -> list[list[Sample]]:
+        """See MaskSource. Samples that could not be predicted enter `wanted.skipped`."""
+        groups: dict[str, list[Sample]] = {}
+        for sample in wanted.samples:
+            if (name := name_of(sample)) not in self._failures:
+                groups.setdefault(self._places[name][0], []).append(sample)
+        if wanted.skipped is not None:
+            names = map(name_of, wanted.samples[wanted.share])
+            wanted.skipped[:] = filter(None, map(self._failures.get, names))
+        return [*groups.values()][wanted.share]
+
+    def of_samples(
+        self, wanted: SampleSet, numbers: list[int]
+    ) -> Iterator[tuple[Sample, SampleMasks]]:
+        """See MaskSource."""
+        for batch in map(self.batches(wanted).__getitem__, numbers):
+            places = [self._places[name_of(sample)] for sample in batch]
+            masks = read_masks(self.folder / places[0][0], list[SampleMasks])
+            yield from zip(batch, (masks[place] for _, place in places), strict=True)

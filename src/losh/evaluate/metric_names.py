@@ -19,8 +19,9 @@ _COLUMNS = """
     base row seed changes weights dataset start state rev training_data
     parameters amounts usual_amounts code edited settings
     mIoU oIoU P@50 P@90 mAP J&F right right:same right:other
+    by group model sentences difference low high seconds_per_frame without_cached_work marks
 """
-"""Further columns of expressions.csv, of the ablation's table and of `losh compare`."""
+"""Further columns of expressions.csv, of the ablation's table, `losh compare` and `losh score`."""
 YIELDING = ("visible_frames", "visible_iou")
 """Columns of expressions.csv whose names a metric may take; see `column_of`."""
 _TAKEN = frozenset([*_SCORES.split(), *_COLUMNS.split(), *MARKS, "DAVIS J&F"])

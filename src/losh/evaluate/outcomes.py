@@ -6,7 +6,7 @@ A candidate's first outline is its mask in the frame in which its track starts.
 import numpy as np
 
 from losh.core.media.masks import Rle, areas_of, decode, iou
-from losh.evaluate.masks import FrameMask
+from losh.inference.masks import FrameMask
 
 GOOD, FOUND, SAME_OBJECT = 0.75, 0.5, 0.25
 """J&F or IoU from which masks are good, an object is proposed, and it is the one that is meant."""

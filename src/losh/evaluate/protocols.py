@@ -14,9 +14,9 @@ from losh.evaluate.annotated_frames import score_samples
 from losh.evaluate.main_scores import ABSENT_SAMPLES
 from losh.evaluate.mask_metrics import mean_metrics
 from losh.evaluate.metric_names import require_free_names
-from losh.evaluate.setup import ModelSetup, Result
+from losh.evaluate.setup import DatasetSetup, ModelSetup, Result
 from losh.evaluate.videos import score_davis, score_own_videos, score_youtube_vos
-from losh.networks.losh.header import require_window
+from losh.inference.masks import Form
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -28,22 +28,36 @@ class Protocol(ABC):
     own_data: bool = False
     """A user's folder: several splits are reported separately, and text is read as in training."""
 
-    def score_dataset(self, setup: ModelSetup, expressions: pd.DataFrame, name: str) -> Result:
-        """Score dataset `name`, given the table of all its expressions."""
-        require_free_names()
+    def parts(self, expressions: pd.DataFrame) -> dict[str, pd.DataFrame]:
+        """Return the expressions that are predicted and scored together, by split or under ""."""
         held_out = expressions[expressions["split"] != "train"]
-        if held_out.empty:
-            _say(setup, f"{name}: nothing to score, all its expressions are of the split train")
-            return Result()
         splits = held_out.groupby("split", sort=False)
         if self.by_split or (self.own_data and splits.ngroups > 1):
-            parts = {split: self.score(setup, rows, f"{name} {split}") for split, rows in splits}
+            return dict(iter(splits))
+        return {"": held_out} if len(held_out) else {}
+
+    def wanted(self, data: DatasetSetup, expressions: pd.DataFrame) -> pd.DataFrame:
+        """Return those of a part's expressions that need masks."""
+        return expressions
+
+    @property
+    def form(self) -> Form:
+        """The kind of masks that `score` takes."""
+        return "samples"
+
+    def score_dataset(self, setup: ModelSetup, expressions: pd.DataFrame, name: str) -> Result:
+        """Score dataset `name`, given the table of all its expressions."""
+        if not (splits := self.parts(expressions)):
+            _say(setup, f"{name}: nothing to score, all its expressions are of the split train")
+            return Result()
+        if "" in splits:
+            result = self.score(setup, splits[""], name)
+        else:
+            parts = {x: self.score(setup, rows, f"{name} {x}") for x, rows in splits.items()}
             for split, part in parts.items():
                 part.rows = [replace(row, split=split) for row in part.rows]
             metrics = {split: part.metrics for split, part in parts.items() if part.metrics}
             result = Result.joined(parts.values(), metrics)
-        else:
-            result = self.score(setup, held_out, name)
         _add_mask_metrics(result)
         if count := sum(row.is_absent for row in result.rows):
             result.metrics[ABSENT_SAMPLES] = count
@@ -58,13 +72,8 @@ class Protocol(ABC):
 class AnnotatedFrames(Protocol):
     """One sample per expression and annotated frame, scored by IoU and mAP."""
 
-    windows: bool = True
-    """A frame comes with the window around it; False for pictures."""
-
     def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
-        """See Protocol. Windows of another length than the network's are refused."""
-        if self.windows and setup.model and (network := setup.model.network):
-            require_window(network.config, setup.store.index["window"])
+        """See Protocol."""
         samples, left_out = build_samples(setup.store, expressions, train=False)
         reasons = (f"; {n} expressions left out: {why}" for why, n in sorted(left_out.items()))
         _say(setup, f"{title}: {len(samples)} samples{''.join(reasons)}")
@@ -77,22 +86,31 @@ class WholeVideos(Protocol):
 
     scorer: Callable[[ModelSetup, pd.DataFrame], Result]
 
+    @property
+    def form(self) -> Form:
+        """See Protocol."""
+        return "label_maps" if self.scorer is score_davis else "videos"
+
+    def wanted(self, data: DatasetSetup, expressions: pd.DataFrame) -> pd.DataFrame:
+        """See Protocol: those of stored videos, with a truth or for a submission."""
+        public = [name for name, row in data.store.videos.items() if row["annotated"]]
+        has_truth = expressions["video"].isin(public) & (expressions["instance"] != "")
+        return expressions[
+            expressions["video"].isin(data.store.videos) & (has_truth | data.submits)
+        ]
+
     def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol."""
-        if not setup.submits:
-            private = [name for name, row in setup.store.videos.items() if not row["annotated"]]
-            has_truth = ~expressions["video"].isin(private) & (expressions["instance"] != "")
-            expressions = expressions[has_truth]
-        stored = expressions["video"].isin(setup.store.videos)
-        missing = "" if stored.all() else f"; {(~stored).sum()} left out: video not extracted"
-        _say(setup, f"{title}: {stored.sum()} expressions{missing}")
-        return self.scorer(setup, expressions[stored]) if stored.any() else Result()
+        rows, lost = self.wanted(setup, expressions), ~expressions["video"].isin(setup.store.videos)
+        missing = f"; {lost.sum()} left out: video not extracted" if lost.any() else ""
+        _say(setup, f"{title}: {len(rows)} expressions{missing}")
+        return self.scorer(setup, rows) if len(rows) else Result()
 
 
 PUBLISHED: dict[str, Protocol] = {
     "a2d": AnnotatedFrames(),
     # The published number is the overall IoU of each split (ReferFormer's evaluation).
-    "refcoco": AnnotatedFrames(windows=False, by_split=True),
+    "refcoco": AnnotatedFrames(by_split=True),
     "davis": WholeVideos(score_davis),
     "youtube_vos": WholeVideos(score_youtube_vos),
     "mevis": WholeVideos(score_youtube_vos),

@@ -32,7 +32,7 @@ from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.evaluate.metric_names import column_of
 from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, Result
 from losh.evaluate.subset import subset_marks
-from losh.inference.cached_features import UncachedSize
+from losh.inference.options import UncachedSize
 
 
 def scores_of(setup: DatasetSetup, result: Result) -> dict[str, Any]:
@@ -91,11 +91,11 @@ def _marks(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, str]:
     """Say where the scores are not those of model.safetensors as it was trained."""
     epoch, changes = setup.params.epoch, []
     has_masks = isinstance(setup, ModelSetup)  # boxes are scored without them
-    model = setup.model if isinstance(setup, ModelSetup) else None
-    if epoch and (model or not has_masks):
+    job = setup.job if isinstance(setup, ModelSetup) else None
+    if epoch and (job or not has_masks):
         changes.append("the last epoch" if epoch == "last" else f"epoch {epoch}")
-    network = model.network if model else None
-    if network and isinstance(size := network.predictor.input_size, UncachedSize):
+    size = job.options.input_size(job.model.config) if job and job.has_network else None
+    if isinstance(size, UncachedSize):
         changes.append(f"an input of {size.short_side} by at most {size.long_side} px")
     marks = {VARIANT: " and ".join(changes)} if changes else {}
     if videos := {row.video for row in rows if row.lowered_to}:

@@ -1,7 +1,5 @@
 """The inputs and outputs of an evaluation protocol: `ModelSetup`, scored rows, `Result`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field, fields
 from pathlib import Path
@@ -12,15 +10,14 @@ import pandas as pd
 from losh.core.media.masks import Rle
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
-from losh.core.runtime.distributed import Processes
 from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.progress import Progress
+from losh.core.runtime.ranks import Rank
 from losh.data.clips.samples import Sample, read_expressions
-from losh.evaluate.identity import OF_SCORES, truth_identity
 from losh.evaluate.masks import MaskSource
-from losh.evaluate.predicting import ModelMasks
-from losh.evaluate.score_cache import FinishedParts
-from losh.inference.segmenter import Segmenter
+from losh.inference.finished_parts import FinishedParts
+from losh.inference.job import OF_SCORES, Job, of_video
+from losh.inference.masks import SampleMasks
 
 STREAMS = ("long", "short")
 DIGITS = 4
@@ -168,11 +165,13 @@ class DatasetSetup:
     root: Path
     """The folder data/."""
     params: EvaluateParams
-    processes: Processes
+    processes: Rank
     out: Path
     """The folder data/evaluate/D."""
     submits: bool = field(default=True, kw_only=True)
     """Whether a benchmark's submission is written. Without it, only public masks count."""
+    only: frozenset[str] | None = field(default=None, kw_only=True)
+    """The videos that are scored; None: all."""
 
     @property
     def name(self) -> str:
@@ -186,16 +185,13 @@ class DatasetSetup:
 
     def expressions(self) -> pd.DataFrame:
         """Read the dataset's sentences with their short texts."""
-        return read_expressions(self.root / "short_text" / f"{self.name}.csv")
+        table = read_expressions(self.root / "short_text" / f"{self.name}.csv")
+        return table if self.only is None else table[table["video"].isin(self.only)]
 
-    def with_masks(self, masks: MaskSource, finished: FinishedParts) -> ModelSetup:
+    def with_masks(self, masks: MaskSource, **others: Any) -> ModelSetup:
         """Return the setup that scores masks on this dataset."""
         values = {one.name: getattr(self, one.name) for one in fields(DatasetSetup)}
-        return ModelSetup(**values, masks=masks, finished=finished)
-
-    def with_model(self, model: Segmenter) -> ModelSetup:
-        """Return the setup that scores a model, and keeps nothing."""
-        return self.with_masks(ModelMasks(model, self.store, self.root), FinishedParts())
+        return ModelSetup(**values, masks=masks, **others)
 
 
 @dataclass
@@ -203,19 +199,21 @@ class ModelSetup(DatasetSetup):
     """One model's masks on one dataset in one process."""
 
     masks: MaskSource
-    finished: FinishedParts
+    finished: FinishedParts = field(default_factory=FinishedParts)
     """The scored videos and batches."""
-
-    @property
-    def model(self) -> Segmenter | None:
-        """The one that predicts the masks; None if they are given."""
-        return self.masks.model
+    code: str = ""
+    """Digests the code that scores."""
+    job: Job | None = None
+    """What has predicted the masks; None if they are given."""
+    streams: dict[Sample, SampleMasks | None] = field(default_factory=dict)
+    """Of the samples that pictures show: see `predict_streams`."""
 
     def identity(self, video: str) -> str:
         """Digest what decides a video's scores, besides its sentences and the model's folder."""
         # `out`: an edited metric may write files there, which scores of another place would lack.
         settings = self.params.model_dump(include=OF_SCORES), self.finished.out
-        return fingerprint(truth_identity(self.store, video), self.masks.identity(video), settings)
+        truth = of_video(self.store.index, ("videos", "objects", "scenes"), video)
+        return fingerprint(self.code, truth, self.masks.identity(video), settings)
 
     def progress(self, unit: str, total: int, done: int = 0) -> Progress:
         """Return a bar that only the main process shows."""

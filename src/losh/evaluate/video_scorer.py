@@ -1,7 +1,5 @@
 """Score expressions over whole videos, frame by frame, by J and F."""
 
-from __future__ import annotations
-
 import zipfile
 from dataclasses import dataclass, field, replace
 from itertools import starmap
@@ -28,11 +26,11 @@ from losh.evaluate.diagnostics import is_right_object
 from losh.evaluate.instances import Counts, count_objects
 from losh.evaluate.mask_files import MaskNames, label_png, mask_png
 from losh.evaluate.mask_metrics import mean_metrics, measure_mask
-from losh.evaluate.masks import FrameMask
 from losh.evaluate.oracles import trivial_objects
 from losh.evaluate.outcomes import outcome, outline_ious
-from losh.evaluate.score_cache import Part
 from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, ShownMask
+from losh.inference.finished_parts import Part
+from losh.inference.masks import FrameMask, by_video
 
 
 class _Annotation:
@@ -125,13 +123,9 @@ class VideoScorer:
         """
         setup, videos, skipped = self.setup, list[VideoScores](), list[str]()
         objects = expressions.groupby("video")["instance"].nunique() if self.explains else {}
-        # A user's sets only group the scores. A model may weigh a video's sentences together.
-        sets = expressions["expression_set"]
-        sets = pd.Series("", sets.index) if setup.store.traits.has_own_labels else sets
-        groups = [*expressions.groupby([sets, "video"])]
-        share = groups[setup.processes.rank :: setup.processes.world]
+        share = [*by_video(setup.store, expressions)][setup.processes.share]
         with setup.progress("video", len(share)) as bar:
-            for (name, video), table in share:
+            for name, video, table in share:
                 try:
                     scores = self._kept_or_scored(name, video, table)
                 except UserError as error:

@@ -7,6 +7,7 @@ import sys
 from functools import cache
 from pathlib import Path
 
+from losh.core.runtime.files import is_file
 from losh.core.runtime.git import git
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError
@@ -14,19 +15,23 @@ from losh.experiments.references import Reference, references
 
 
 def experiment_model(name: str) -> Path | None:
-    """Return the model file of a DVC experiment of the project in the working folder.
+    """Return the `model_of` the experiment that `find_experiment` finds, if any."""
+    return model_of(found) if (found := find_experiment(name)) else None
+
+
+def find_experiment(name: str) -> Reference | None:
+    """Return a DVC experiment of the project in the working folder.
 
     Args:
         name: of the experiment, or at least seven digits of its commit. Of equal names, that of
             the current commit is taken, as in DVC.
 
     Returns:
-        A read-only file in DVC's cache, whose name is its digest and has no ending. None if there
-        is no such experiment, or no git repository.
+        None if there is no such experiment, or no git repository.
 
     Raises:
-        UserError: experiments of other commits have this name and different models; the
-            experiment ended before its training; or the cache lacks the file.
+        UserError: experiments of other commits have this name and different models; or see
+            `model_of`.
     """
     is_commit = re.fullmatch("[0-9a-f]{7,40}", name)
     named = [
@@ -38,21 +43,21 @@ def experiment_model(name: str) -> Path | None:
         return None
     head = (git(Path(), "rev-parse", "HEAD") or "").strip()
     named = [one for one in named if one.start == head] or named
-    files = {_model_of(one) for one in named}
+    files = {model_of(one) for one in named}
     if len(files) > 1:
         commits = ", ".join(f"{one.commit[:8]} (started from {one.start[:7]})" for one in named)
         raise UserError(
             f"{len(named)} experiments are called {name}, and their models differ",
             f"Name one by its commit; the newest first: {commits}",
         )
-    return files.pop()
+    return named[0]
 
 
-def revision_model(rev: str, copy: Path) -> Path | None:
-    """Write the model file of a commit, branch or tag to `copy`; None if it is not at hand."""
+def revision_model(rev: str, copy: Path, name: str = DEFAULT_MODEL.name) -> Path | None:
+    """Write a model file of a commit, branch or tag to `copy`; None if it is not at hand."""
     from losh.experiments.runs import cached_output  # slow
 
-    if (data := cached_output(DEFAULT_MODEL, rev)) is None:
+    if (data := cached_output(DEFAULT_MODEL.with_name(name), rev)) is None:
         return None
     copy.write_bytes(data)
     return copy
@@ -83,7 +88,12 @@ def _removable(experiment: Reference) -> str:
     return f"refs/exps/{experiment.start[:2]}/{experiment.start[2:]}/{experiment.name}"
 
 
-def _model_of(experiment: Reference) -> Path:
+def model_of(experiment: Reference, name: str = DEFAULT_MODEL.name) -> Path:
+    """Return a file of an experiment's data/model: a read-only one in DVC's cache, without ending.
+
+    Raises:
+        UserError: the experiment ended before its training, or the cache lacks the file.
+    """
     from losh.core.reuse.dvc_files import cached_file
     from losh.report.provenance import MODEL, Provenance
 
@@ -96,13 +106,13 @@ def _model_of(experiment: Reference) -> Path:
             f"{what} ended before its training, and holds an earlier run's model ({why})",
             "Name one that has scores in `losh compare -A`",
         )
-    if cached_file(digest).is_file():
+    if is_file(cached_file(digest)):
         listed = {
             one["relpath"]: one["md5"] for one in json.loads(cached_file(digest).read_bytes())
         }
-        if DEFAULT_MODEL.name not in listed:
-            raise UserError(f"{what} has no {DEFAULT_MODEL}", "Name another one")
-        if (file := cached_file(listed[DEFAULT_MODEL.name])).is_file():
+        if name not in listed:
+            raise UserError(f"{what} has no {DEFAULT_MODEL.with_name(name)}", "Name another one")
+        if is_file(file := cached_file(listed[name])):
             return file
     pull = shlex.join(["dvc", "exp", "pull", "origin", experiment.name])
     # While it exists, DVC refuses its name, and `losh ablation queue` takes its row for finished.

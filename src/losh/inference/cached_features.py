@@ -4,14 +4,11 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from losh.core.media.resizing import InputSize
+from losh.inference.options import UncachedSize
 from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.losh.frozen_text import FrozenText
 from losh.networks.losh.losh import LoSh
 from losh.networks.pretrained.frozen.store import FeatureStore
-
-
-class UncachedSize(InputSize):
-    """Another input size than the training's: no frames' features are cached for it."""
 
 
 def open_features(

@@ -10,8 +10,14 @@ from losh.core.media.resizing import InputSize
 from losh.core.params import EvaluateParams, ZeroShotParams
 from losh.core.params.zero_shot import ChoiceRule
 from losh.core.runtime.layout import SCRATCH
-from losh.inference.cached_features import UncachedSize
-from losh.inference.predictor import Rule
+
+Rule = Literal["long", "product", "intersection", "mean"]
+"""How the probabilities of the two streams become one. `long`: the long stream alone (released
+behaviour). Ours: `product`; `intersection`, the smaller one; `mean`."""
+
+
+class UncachedSize(InputSize):
+    """Another input size than the training's: no frames' features are cached for it."""
 
 
 @dataclass(frozen=True)

@@ -3,15 +3,12 @@
 Shape letters: E expressions, K annotated frames, N queries, h w cells of the mask logits.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from contextlib import closing, nullcontext
 from dataclasses import dataclass, replace
 from itertools import chain
 from pathlib import Path
-from typing import Literal
 
 import numpy as np
 import torch
@@ -24,6 +21,7 @@ from losh.data.clips.samples import Sample, group_samples
 from losh.errors import UserError, is_out_of_memory
 from losh.inference.cached_features import open_features
 from losh.inference.finite import require_finite
+from losh.inference.options import Rule
 from losh.inference.text_cache import TextCache
 from losh.networks.losh.contract import MaskRule
 from losh.networks.losh.losh import LoSh
@@ -34,10 +32,6 @@ from losh.networks.losh.structures import (
     LoShOutput,
     VideoFeats,
 )
-
-Rule = Literal["long", "product", "intersection", "mean"]
-"""How the probabilities of the two streams become one. `long`: the long stream alone (released
-behaviour). Ours: `product`; `intersection`, the smaller one; `mean`."""
 
 
 @dataclass(frozen=True)

@@ -1,12 +1,10 @@
 """The interface of all models: a video and sentences in, tracked masks out."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 import numpy as np
 
@@ -17,7 +15,9 @@ from losh.core.runtime.hashes import fingerprint
 from losh.data.clips.samples import Sample
 from losh.errors import NotFinite, UserError
 from losh.inference.interface import PretrainedTracker, Tracker
-from losh.inference.predictor import Predictor
+
+if TYPE_CHECKING:  # scoring takes `SampleSet`, and imports no network
+    from losh.inference.predictor import Predictor
 
 
 @dataclass(frozen=True)
@@ -87,7 +87,7 @@ class SampleSet:
 class Network(Protocol):
     """A trained network, and the configuration in its model file."""
 
-    predictor: Predictor
+    predictor: "Predictor"
     config: dict[str, Any]
 
 

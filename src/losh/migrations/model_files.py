@@ -1,4 +1,4 @@
-"""Read model files of formats 1 and 2, so that they give their own outputs."""
+"""Build the layers of model files of formats 1 and 2, so that they give their own outputs."""
 
 import copy
 from collections.abc import Collection
@@ -6,28 +6,6 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
-
-from losh.migrations.parameters import MTTR_SIZES
-
-UNRECORDED_LOSSES = {
-    "reference": 5.0,
-    "focal": 2.0,
-    "dice": 10.0,
-    "no_object": 0.1,
-    "encoder_reference": 50.0,
-    "mask_stride": 2,
-}
-"""Format 1's defaults. Its files hold no loss weights, and no prediction depends on them."""
-
-
-def translate_config(config: dict[str, Any]) -> dict[str, Any]:
-    """Return a model file's configuration in the current layout: format 1 has no `pipeline`."""
-    model = config.get("model")
-    if "pipeline" in config or not isinstance(model, dict):
-        return config
-    sizes = {key: value for key, value in model.items() if key in MTTR_SIZES}
-    rest = {key: value for key, value in model.items() if key not in MTTR_SIZES}
-    return config | {"model": rest, "pipeline": sizes | {"losses": dict(UNRECORDED_LOSSES)}}
 
 
 class EncoderLayerCrossBlock(nn.Module):

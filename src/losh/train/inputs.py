@@ -12,7 +12,7 @@ from safetensors.torch import save_file
 
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
-from losh.core.reuse.digests import files_below, remembered
+from losh.core.reuse.digests import files_digest
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.files import atomic_write, link, write_json
 from losh.core.runtime.hashes import sha256_of
@@ -213,8 +213,7 @@ def take_model(params: Params, out: Path, metrics: Path, scratch: Path = SCRATCH
         else:
             masks = {"path": start.name, "whole_videos": bool(params.train.fallback)}
             if start.masks:
-                with remembered(start.masks, scratch) as digests:
-                    masks["digest"] = digests.of(files_below(start.masks, ["."]))
+                masks["digest"] = files_digest(start.masks, scratch)
             named = {GIVEN_MASKS: masks} if start.masks else {"zero_shot_model": start.zero_shot}
             config = {"format": FORMAT, **named}
             save_file({}, part, {METADATA: json.dumps(config)})

@@ -10,11 +10,12 @@ from typing import Any
 from losh.core.params import Params
 from losh.core.reuse.cache_key import CacheKey, cache_key, may_reuse, must_recompute, say_reused
 from losh.core.reuse.cache_users import note_experiment
-from losh.core.runtime.distributed import Processes, require_shared_folder
+from losh.core.runtime.distributed import Processes
 from losh.core.runtime.files import exists, is_file, link, read_json, resolve_in_repo
 from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import keep_newest, locked, prune
+from losh.core.runtime.ranks import require_shared_folder
 from losh.errors import UserError
 from losh.train.continuation import continue_earlier
 from losh.train.saved_runs import BEST, LAST, MICRO_BATCH, STATE, Run, refuse_unattended_start

@@ -6,7 +6,7 @@ from pathlib import Path
 import torch
 
 from losh.core.params.zero_shot_models import MODELS
-from losh.core.runtime.files import is_file
+from losh.core.runtime.files import is_file, resolve_in_repo
 from losh.errors import UserError
 from losh.inference.cached_features import open_features
 from losh.inference.factory import load_segmenter
@@ -35,6 +35,20 @@ def load_zero_shot(path: Path, device: torch.device, options: Options) -> Segmen
     ready = make_model(name, options.zero_shot().model_copy(update=own), device)
     tracker: PretrainedTracker = ready  # so that mypy checks what `Segmenter` relies on
     return refined(Segmenter(tracker, ready.description, ready.reads_short), device, options)
+
+
+def load_stored(path: Path, device: torch.device, options: Options) -> Segmenter:
+    """Choose among a dataset's candidates: those of the stage find_candidates, or else new ones."""
+    from losh.video_tool.zero_shot.find import Searches, stored_candidates
+
+    assert options.stored is not None
+    if (stored := stored_candidates(options.stored, options.candidates)) is None:
+        model = zero_shot_name(config_of(path)) or str(path)
+        stored = Searches(model, options.zero_shot(), options.scratch).tracker(options.candidates)
+    if options.chooser:
+        chooser = load_head(resolve_in_repo(Path(options.chooser)), device, options)
+        stored = replace(stored, chooser=chooser.tracker)
+    return refined(Segmenter(stored), device, options)
 
 
 def load_own_clips(path: Path, device: torch.device, options: Options) -> Segmenter:

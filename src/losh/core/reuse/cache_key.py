@@ -23,13 +23,14 @@ from typing import Any
 
 from losh.core.dotted import ABSENT, value_at
 from losh.core.reuse.added_files import added_digests
-from losh.core.reuse.ast_digest import code_digest
+from losh.core.reuse.ast_digest import code_digest, program_text
 from losh.core.reuse.code import (
     NOT_DIGESTED,
     TOOL,
     Imports,
     has_code,
     listed_files,
+    prediction_code,
     version_of,
     watched_files,
 )
@@ -51,6 +52,7 @@ from losh.core.runtime.layout import PACKAGE, SCRATCH, SOURCE
 from losh.core.runtime.machine import is_restarted, whole_number
 from losh.core.runtime.progress import say_status
 from losh.core.runtime.unrecorded import unrecorded
+from losh.errors import UserError, some_of
 
 CODE_DIGESTS = "data/code"
 LIBRARIES = (
@@ -192,7 +194,8 @@ class StageCode:
         self.imports = Imports(ONLY_REPORTING.get(stage, ())).follow_stage(script, bases)
         self.imports.follow_sections(_read_keys(stage, self.entry.params))
         # Other code may read other files. But features outlast most edits, so their record must.
-        version = "all" if stage == "compute_features" else fingerprint(self._imported())
+        # And masks outlast an edit of the scoring.
+        version = "all" if stage == "compute_features" else fingerprint(self._decisive(bases))
         self.record = resolve_in_repo(SCRATCH / "loaded") / stage / version
         if self.other_bases:
             self.imports.follow_stage(script, [*bases, *self.other_bases])
@@ -269,6 +272,12 @@ class StageCode:
         """Digest the stage's `ONLY_REPORTING` code."""
         return self.digests(f"{SOURCE}/{name}" for name in ONLY_REPORTING.get(self.stage, ()))
 
+    def _decisive(self, bases: list[str]) -> dict[str, str]:
+        """Digest the code that every item of the stage depends on."""
+        if self.stage != "evaluate":
+            return self._imported()
+        return self.digests(f"{SOURCE}/{name}" for name in prediction_code(bases[:1]))
+
     def _imported(self) -> dict[str, str]:
         return self.digests(map(self.name_of, self.imports.found))
 
@@ -338,6 +347,47 @@ class StageCode:
         if name.startswith((f"{SOURCE}/", "stages/")):
             return layout.code_path(layout.ROOT, name)
         return resolve_in_repo(Path(name))
+
+
+class Edited(UserError):
+    """The code has changed under a running process."""
+
+
+class StartingCode:
+    """The source as a process found it, before it imported the code that computes.
+
+    A key names the files as they are now. Work of modules that were imported before an edit must
+    not be kept under it.
+    """
+
+    @unrecorded()
+    def __init__(self) -> None:
+        files = filter(Path.is_file, PACKAGE.rglob("*.py"))
+        self._sources = {f"{SOURCE}/{x.relative_to(PACKAGE)}": x.read_bytes() for x in files}
+        self._used: dict[str, str] = {}
+        """Module -> its digest when a key first named it."""
+
+    def require_same(self, key: CacheKey) -> None:
+        """Refuse, by `Edited`, if the code of this or an earlier key has been edited."""
+        for name in (name for name in key.files if name.endswith(".py")):
+            self._used.setdefault(name, key.files[name])
+        self.require_unedited()
+
+    @unrecorded()
+    def require_unedited(self) -> None:
+        """Refuse, by `Edited`, if the code of any key so far has been edited, comments aside."""
+        changed = []
+        for name, digest in self._used.items():
+            if (then := self._sources.get(name)) is not None:
+                file = PACKAGE / name.removeprefix(f"{SOURCE}/")
+                now = file.read_bytes() if file.exists() else b""
+                is_same = now == then or program_text(now) == program_text(then)
+            else:
+                is_same = not Path(name).exists() or code_digest(Path(name)) == digest
+            changed += [] if is_same else [name]
+        if changed:
+            what = f"{some_of(changed)} of the code changed meanwhile, so there is no result"
+            raise Edited(what, "Run the command again, with or without that change")
 
 
 def changed_files(before: dict[str, str], now: dict[str, str]) -> list[str]:

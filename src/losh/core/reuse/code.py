@@ -37,6 +37,7 @@ OF_A_BASE = ("train", "evaluate")
 _OF_EACH_BASE = ("__init__.py", "parameters.py", "network.py", "task.py")
 TOOL = "tool"
 """Among the bases, this name says that a stage may run the video tool."""
+PREDICT = "inference/predict.py"
 READER = "data/datasets/reader.py"
 """It imports the other readers by their names."""
 _STRAY = re.compile(
@@ -65,17 +66,31 @@ class Imports:
 
     def follow_stage(self, script: Path, base_names: Collection[str]) -> "Imports":
         """Add the code that a stage's script runs with these base pipelines."""
-        self.follow([PACKAGE / "__init__.py"])
+        # Every stage loads the second, if only through code that is `NOT_DIGESTED`.
+        self.follow([PACKAGE / "__init__.py", PACKAGE / "core/runtime/hashes.py"])
         if TOOL in base_names and (of_tool := TOOL_FOLDER / "stages" / script.name).is_file():
             self._follow_tool(of_tool)
         if script.stem not in OF_A_BASE:
             return self.follow([script])
+        if TOOL in base_names and script.stem == "evaluate":
+            self.follow_loaders()
+        return self.follow_bases(base_names).follow([script])
+
+    def follow_loaders(self) -> None:
+        """Add the code by which the video tool loads and runs its models."""
+        places = (parts["segmenter"] for parts in plugin().kinds.values())
+        files = {file for x in places for file in self._files(x.partition(":")[0], "")}
+        if files:
+            self._follow_tool(*map(Path, files))
+
+    def follow_bases(self, base_names: Collection[str]) -> "Imports":
+        """Add these base pipelines, and the schema by which their files are read."""
         for name in filter(None, base_names):
             self.follow(PACKAGE / "bases" / name / file for file in _OF_EACH_BASE)
             if place := plugin().trainings.get(name):
                 self._follow_tool(*map(Path, self._files(place.partition(":")[0], "")))
         self.found |= {f"{PACKAGE}/{name}" for name in _SCHEMA}
-        return self.follow([script, *self._helpers_of_schema()])
+        return self.follow(self._helpers_of_schema())
 
     def _follow_tool(self, *files: Path) -> None:
         """Add modules that the workflow imports by the names in the tool's `MANIFEST`."""
@@ -188,6 +203,14 @@ def _modules_of(annotation: Any) -> set[str]:
             classes.add(kind)
             waiting += [field.annotation for field in kind.model_fields.values()]
     return {os.path.abspath(inspect.getfile(kind)) for kind in classes}
+
+
+def prediction_code(base_names: Collection[str]) -> set[str]:
+    """Return the package's code that turns models of these bases into masks, as `in_package`."""
+    imports = Imports().follow([PACKAGE / "__init__.py", PACKAGE / PREDICT])
+    if TOOL in base_names:
+        imports.follow_loaders()
+    return imports.follow_bases(base_names).in_package()
 
 
 def imported_code(files: Iterable[Path], without: Iterable[str] = ()) -> set[str]:

@@ -24,14 +24,15 @@ class Digests:
     """Digests of files, remembered by size, inode, and times of modification and change.
 
     No copying tool can set the time of change, so a file whose date was restored is read too. That
-    time does not count for read-only links, as into DVC's cache: each checkout changes it.
+    time does not count for read-only links, as into DVC's cache, if `trusts_links`: each checkout
+    changes it.
 
     exFAT, SMB and FUSE disks renumber their inodes. So another inode counts only if one of the
     file's folders has changed too, as it has after two folders were swapped.
     """
 
-    def __init__(self, known: dict[str, str]) -> None:
-        self.known, self.is_changed = known, False
+    def __init__(self, known: dict[str, str], trusts_links: bool = True) -> None:
+        self.known, self.is_changed, self.trusts_links = known, False, trusts_links
         self._folder_time = cache(_change_time)
         self.project = os.fspath(project_folder())
 
@@ -49,6 +50,7 @@ class Digests:
             if not stat.S_ISREG(status.st_mode):
                 return ""
             is_link = not status.st_mode & 0o222 and (status.st_nlink > 1 or os.path.islink(path))
+            is_link = is_link and self.trusts_links
             changed = status.st_mtime_ns if is_link else status.st_ctime_ns
             stamp = f"{status.st_size} {status.st_ino} {status.st_mtime_ns} {changed}"
             # A copy's links are the project's files; its other files are its own.
@@ -76,13 +78,13 @@ def _change_time(folder: str, depth: int) -> int:
 
 
 @contextmanager
-def remembered(root: Path, scratch: Path = SCRATCH) -> Iterator[Digests]:
+def remembered(root: Path, scratch: Path = SCRATCH, trusts_links: bool = True) -> Iterator[Digests]:
     """Yield the digests of a folder's files. They are kept in scratch/, also after Ctrl-C.
 
     An experiment's copy shares the project's.
     """
     file = resolve_in_repo(scratch / "digests") / f"{fingerprint(project_folder() / root)}.json"
-    digests = Digests(read_item(file) or {})
+    digests = Digests(read_item(file) or {}, trusts_links)
     try:
         yield digests
     finally:
@@ -90,6 +92,12 @@ def remembered(root: Path, scratch: Path = SCRATCH) -> Iterator[Digests]:
             ours = f"{Path.cwd()}/"  # what other copies left is gone with them
             known = {n: d for n, d in digests.known.items() if COPIES not in n.removeprefix(ours)}
             keep_note(file, known)
+
+
+def files_digest(path: Path, scratch: Path = SCRATCH) -> str:
+    """Digest a file, or the names and contents of the `files_below` a folder."""
+    with remembered(path, scratch, trusts_links=False) as digests:
+        return digests.of(files_below(path, ["."]))
 
 
 def files_below(root: Path, names: Iterable[str]) -> list[tuple[str, str]]:

@@ -5,7 +5,7 @@ import os
 import re
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -20,6 +20,7 @@ from losh.core.reuse.cache_users import note_experiment
 from losh.core.reuse.code import NOT_DIGESTED, OF_A_BASE
 from losh.core.reuse.dvc_files import (
     STAGES,
+    StageEntry,
     cached_file,
     md5_of,
     resolved_entry,
@@ -85,11 +86,7 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
     before, reporting = _inputs_of(code, dataset, values), code.reporting()
     with unrecorded():
         entry = resolved_entry(stage, code.base, dataset)
-    projects = [Path.cwd(), project_folder()] if stage in STAGES and stage != "report" else []
-    known = [name for name in code.for_dvc() if not name.endswith("/")]
-    known += [*code.imports.found, *filter(code.counts_whole, entry.deps), *entry.others]
-    known += [*entry.outs, *_no_inputs(stage, values)]
-    with loaded_files.recording(code.record, projects, known):
+    with recording_reads(code, entry, values):
         yield
     _require_unedited(stage, before, _inputs_of(code, dataset, read_yaml(PARAMS)))
     if code.reporting() != reporting:
@@ -112,6 +109,22 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
         require_tracked(unlisted)
     if (digest := f"{CODE_DIGESTS}/{stage}.json") in entry.deps:
         _update_digest(code, Path(digest))
+
+
+def recording_reads(
+    code: StageCode, entry: StageEntry, values: dict[str, Any], others: Iterable[str] = ()
+) -> contextlib.AbstractContextManager[None]:
+    """Record the project's files that a stage's code reads in the block, and that nothing watches.
+
+    Args:
+        others: further files and folders that do not count.
+    """
+    stage = code.stage
+    projects = [Path.cwd(), project_folder()] if stage in STAGES and stage != "report" else []
+    known = [name for name in code.for_dvc() if not name.endswith("/")]
+    known += [*code.imports.found, *filter(code.counts_whole, entry.deps), *entry.others]
+    known += [*entry.outs, *_no_inputs(stage, values), *others]
+    return loaded_files.recording(code.record, projects, known)
 
 
 def _update_digest(code: StageCode, path: Path) -> None:

@@ -5,6 +5,7 @@ import subprocess
 import threading
 import time
 from contextlib import suppress
+from typing import Any
 
 import psutil
 
@@ -16,17 +17,23 @@ _CLEANING = 30.0
 """Seconds that the command then gets to clean up."""
 
 
-def run_with_children(command: list[str]) -> int:
+def run_with_children(command: list[str], **options: Any) -> int:
     """Run a command that inherits our open files, and return its exit code.
 
     At SIGHUP, or a signal whose handler raises SystemExit, all that the command has started gets
     SIGTERM, and is waited for. The command then gets SIGINT: DVC gives the workspace back if it
     is just stashing it, and removes an experiment's copy.
+
+    Args:
+        options: of `subprocess.Popen`.
     """
     is_main = threading.current_thread() is threading.main_thread()
     is_free = signal.getsignal(signal.SIGHUP) == signal.SIG_DFL  # not under nohup
     hangup = [signal.SIGHUP] if is_main and is_free else []
-    with handling(hangup, exit_by_signal), subprocess.Popen(command, close_fds=False) as process:
+    with (
+        handling(hangup, exit_by_signal),
+        subprocess.Popen(command, close_fds=False, **options) as process,
+    ):
         try:
             return process.wait()
         except KeyboardInterrupt:  # a terminal has sent it to all of them

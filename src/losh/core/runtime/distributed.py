@@ -6,7 +6,6 @@
 import atexit
 import logging
 import os
-import secrets
 import signal
 import sys
 import tempfile
@@ -14,7 +13,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 from multiprocessing.connection import wait
 from multiprocessing.process import BaseProcess
@@ -34,6 +33,7 @@ from losh.core.runtime.machine import (
     seconds,
     whole_number,
 )
+from losh.core.runtime.ranks import Rank
 from losh.core.runtime.stopping import KILLED, SIGNALS, Stopped, StopRequest, handling, say_stopped
 from losh.core.runtime.timing import recorded
 from losh.errors import AFTER_A_KILL, AFTER_A_STALL, UserError, failure_line, first_line
@@ -62,17 +62,12 @@ class Restart(UserError):
 
 
 @dataclass(frozen=True)
-class Processes:
+class Processes(Rank):
     """This process among `world` processes."""
 
-    rank: int
-    world: int
-    device: torch.device
-
-    @property
-    def is_main(self) -> bool:
-        """True for the process that shows progress and writes files."""
-        return self.rank == 0
+    rank: int = field()
+    world: int = field()
+    device: torch.device = field()
 
     def sum(self, values: torch.Tensor) -> torch.Tensor:
         """Return the sum of a tensor over all processes, on its device.
@@ -227,35 +222,6 @@ def read_later(values: torch.Tensor) -> Callable[[], list[float]]:
         return copy.tolist()
 
     return read
-
-
-def require_shared_folder(folder: Path, processes: Processes) -> None:
-    """Make `folder`, and check that all processes see the same one.
-
-    Raises:
-        UserError: on all of them: they name different folders, or a machine has a disk of its own.
-    """
-    folder.mkdir(parents=True, exist_ok=True)
-    if processes.world == 1:
-        return
-    if len(set(processes.gather(folder.name))) > 1:
-        raise UserError(
-            "the processes read different code, parameters or data",
-            "Give all machines the same copy of the repository",
-        )
-    # A new name each time: network file systems remember missing files.
-    token = folder / f".shared-{processes.gather(secrets.token_hex(8))[0]}"
-    if processes.is_main:
-        token.touch()
-    processes.wait()
-    is_shared = all(processes.gather(token.exists()))
-    if processes.is_main:
-        token.unlink()
-    if not is_shared:
-        raise UserError(
-            f"the machines do not share {folder}",
-            "Keep the repository on a disk that all of them see, under the same path",
-        )
 
 
 def processes_wanted(on_cpu: int = 1, batch_size: int | None = None) -> int:

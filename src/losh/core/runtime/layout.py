@@ -28,3 +28,8 @@ def code_path(root: Path, name: str) -> Path:
     if root == SHIPPED and Path(name).is_relative_to(SOURCE):
         return PACKAGE / Path(name).relative_to(SOURCE)
     return root / name
+
+
+def is_repository(folder: Path) -> bool:
+    """Whether a folder is the root of a clone, or a project of `losh init`."""
+    return (folder / "dvc.yaml").is_file() and (folder / "params.yaml").is_file()

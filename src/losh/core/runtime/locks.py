@@ -38,9 +38,10 @@ def keep_newest(folders: Iterable[Path], count: int, most: int = 0, size: float 
 
 
 def size_of(folder: Path) -> int:
-    """Return the bytes of a folder's own files; 0 if another run removes one meanwhile."""
+    """Return the bytes of the files below a folder; 0 if another run removes one meanwhile."""
     with contextlib.suppress(OSError):
-        return sum(path.stat().st_size for path in folder.iterdir())
+        files = (path.lstat() for path in folder.rglob("*") if not path.is_dir())
+        return sum({status.st_ino: status.st_size for status in files}.values())
     return 0
 
 

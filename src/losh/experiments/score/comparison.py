@@ -3,13 +3,12 @@
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from pkgutil import resolve_name
 from typing import Any
 
 import pandas as pd
 
 from losh.core.dotted import flat
-from losh.core.runtime.plugin import plugin
+from losh.core.params import EvaluateParams
 from losh.evaluate.bootstrap import paired_intervals
 from losh.evaluate.main_scores import GIVEN, marks_of
 from losh.evaluate.mask_metrics import MASK_METRICS
@@ -35,12 +34,21 @@ class Run:
     """As metrics/eval/D.json, not rounded."""
     samples: pd.DataFrame
     """As data/evaluate/D/expressions.csv."""
+    params: EvaluateParams
+    """By which its masks were made."""
     seconds: float = math.nan
     """Per frame of the median video."""
     had_cache: bool = False
     """See `Cost`."""
     split: dict[str, str] = field(default_factory=dict)
     """Of each video."""
+    has_other_code: bool = False
+    """Whether its run's own code has predicted."""
+
+    @property
+    def marks(self) -> list[str]:
+        """What a reader must know of its scores; each text continues "The scores"."""
+        return marks_of({key: x for key, x in self.scores.items() if key != GIVEN})
 
 
 @dataclass
@@ -76,7 +84,7 @@ class Comparison:
         """What a reader must know of the scores, each said once."""
         by_mark: dict[str, list[str]] = {}
         for run in self.runs:
-            for mark in marks_of({key: x for key, x in run.scores.items() if key != GIVEN}):
+            for mark in run.marks:
                 by_mark.setdefault(mark, []).append(run.model.name)
         notes = []
         for mark, names in by_mark.items():
@@ -85,18 +93,22 @@ class Comparison:
         return notes
 
 
-def compare(dataset: str, runs: list[Run]) -> list[Comparison]:
-    """Return a comparison for each scored split, `test` last."""
+def compare(dataset: str, runs: list[Run], subjects: dict[str, str]) -> list[Comparison]:
+    """Return a comparison for each scored split, `test` last.
+
+    Args:
+        subjects: of the sentences; without them, the short texts stand in.
+    """
     if not (runs := [run for run in runs if run.scores["samples"]]):
         return []
     splits = sorted(splits_of(runs[0].scores), key=lambda split: split == "test")
-    found = [_of_split(dataset, split, runs) for split in splits or [""]]
+    found = [_of_split(dataset, split, runs, subjects) for split in splits or [""]]
     for one in found:
         one.decides = one.split != "valid" or "test" not in splits
     return found
 
 
-def _of_split(dataset: str, split: str, runs: list[Run]) -> Comparison:
+def _of_split(dataset: str, split: str, runs: list[Run], subjects: dict[str, str]) -> Comparison:
     values = {run.model.name: flat(run.scores[split] if split else run.scores) for run in runs}
     scores = pd.DataFrame(values).T.reindex(columns=[*SCORES, *MASK_METRICS]).astype(float)
     scores = scores.dropna(axis="columns", how="all")
@@ -119,9 +131,7 @@ def _of_split(dataset: str, split: str, runs: list[Run]) -> Comparison:
     spread = sentences.max(axis=1) - sentences.min(axis=1) if others else -sentences.iloc[:, 0]
     sentences = sentences.loc[spread.sort_values(ascending=False, kind="stable").index]
 
-    subject_of = resolve_name(plugin().subject) if plugin().subject else None
-    shorts = dict(zip(tables[0]["text"], tables[0]["short_text"], strict=True))
-    subjects = {text: subject_of(text) if subject_of else short for text, short in shorts.items()}
+    subjects = subjects or dict(zip(tables[0]["text"], tables[0]["short_text"], strict=True))
     groups = {
         "set": _grouped(samples, "expression_set", str),
         "subject": _grouped(samples, "text", lambda text: subjects.get(text, "")),

@@ -1,21 +1,30 @@
 """What `losh score --model` names: a model, an experiment, a commit, a checkpoint or masks."""
 
 import shlex
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
 
 from losh.bases.released.sizes import is_as_released, sides_on
 from losh.core.params import Params
 from losh.core.params.start import Start, is_released
 from losh.core.params.zero_shot_models import MODELS
+from losh.core.reuse.digests import files_digest
+from losh.core.runtime.files import is_dir, is_file, resolve_in_repo
+from losh.core.runtime.git import git
 from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.hub import PREFIX, model_file
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError
+from losh.evaluate.evaluation import epoch_file
 from losh.evaluate.mask_files import MaskFiles
-from losh.experiments.model_file import experiment_model, note_hidden_experiment, revision_model
-from losh.networks.losh.checkpoint import read_model_file
+from losh.experiments.model_file import (
+    find_experiment,
+    model_of,
+    note_hidden_experiment,
+    revision_model,
+)
+from losh.experiments.score.commits import Commit
+from losh.inference.job import ModelFile
 from losh.networks.losh.header import GIVEN_MASKS
 
 _COPY = "model.safetensors"
@@ -27,72 +36,94 @@ class Candidate:
 
     name: str
     """As the user gave it."""
-    path: Path
+    file: ModelFile
     """A model file, a released checkpoint, masks, or the name of a zero-shot model."""
-    config: dict[str, Any]
-    """A model file's configuration."""
     first_step: str = ""
     """The command that writes it as model.safetensors, if `losh predict` does not take its name."""
+    commit: Commit | None = None
+    """The run that the name means, if any."""
 
     @property
     def file_name(self) -> str:
         """What `losh predict --model` takes, after `first_step`."""
         return _COPY if self.first_step else self.name
 
-    def on(self, kind: str, params: Params, folder: Path) -> "Candidate":
+    def on(self, kind: str, params: Params, folder: Path) -> Candidate:
         """Return it ready for a kind of dataset: a released checkpoint is converted into `folder`.
 
         Raises:
             UserError: see `import_for_scoring`.
         """
-        if is_as_released(self.config):
-            sides_on(self.config, kind, params.evaluate)
-        if self.config or not is_released(self.path):
+        if is_as_released(self.file.config):
+            own = self.commit.section("evaluate", params.evaluate) if self.commit else None
+            sides_on(self.file.config, kind, own or params.evaluate)
+        if self.file.config or not is_released(self.file.path):
             return self
         from losh.bases.released.convert import import_for_scoring  # slow, and seldom needed
 
-        import_for_scoring(self.path, kind, file := folder / fingerprint(self.name), params)
-        return Candidate(self.name, file, _config_of(file), self.first_step)
+        import_for_scoring(self.file.path, kind, file := folder / fingerprint(self.name), params)
+        return replace(self, file=ModelFile.of(file))
 
 
-def find_candidate(name: str, folder: Path) -> Candidate:
-    """Find what a name means. A commit's model is written into `folder`.
+def find_candidate(name: str, folder: Path, here: Path) -> Candidate:
+    """Find what a name means. A commit's files are written into `folder`.
+
+    Args:
+        here: the folder in which the user has typed the name.
 
     Raises:
         UserError: there is no such thing, or it is no model file.
     """
-    path = Path(name)
-    if name in MODELS or path.is_file():
+    path = Path(name) if name in MODELS or name.startswith(PREFIX) else here / name
+    if name in MODELS or is_file(path):
         note_hidden_experiment(name)
     if name in MODELS:
-        return Candidate(name, path, {})
-    if path.is_file() and is_released(path):
-        return Candidate(
-            name, path, {}, shlex.join(["losh", "import-checkpoint", name, "-o", _COPY])
-        )
-    if (path / DEFAULT_MODEL.name).is_file():
-        raise UserError(f"{name} is a folder", f"Name its model file, {path / DEFAULT_MODEL.name}")
-    if path.is_file() and Start(name).masks:
-        return _masks(name)
-    if path.is_file() or name.startswith(PREFIX):
-        return Candidate(name, file := model_file(path), _config_of(file))
-    if found := experiment_model(name):
-        return Candidate(name, found, _config_of(found))
-    if path.is_dir():
-        return _masks(name)
-    get = shlex.join(["dvc", "get", ".", str(DEFAULT_MODEL), "--rev", name, "-o", _COPY])
-    if found := revision_model(name, folder / fingerprint(name)):
-        return Candidate(name, found, _config_of(found), get)
+        return Candidate(name, ModelFile.of(path))
+    if is_file(path) and is_released(path):
+        convert = shlex.join(["losh", "import-checkpoint", name, "-o", _COPY])
+        return Candidate(name, ModelFile(path, {}, ""), convert)
+    if is_file(path / DEFAULT_MODEL.name):
+        inside = Path(name, DEFAULT_MODEL.name)
+        raise UserError(f"{name} is a folder", f"Name its model file, {inside}")
+    if is_file(path) and Start(str(path)).masks:
+        return _masks(name, path)
+    if is_file(path) or name.startswith(PREFIX):
+        return Candidate(name, ModelFile.of(model_file(path)))
+    own = folder / fingerprint(name)
+    if experiment := find_experiment(name):
+        commit = Commit(name, experiment.commit, own)
+        return _of_run(commit, model_of(experiment, _scored_file(commit)))
+    if is_dir(path):
+        return _masks(name, path)
+    if rev := git(Path(), "rev-parse", "--verify", "--end-of-options", f"{name}^{{commit}}"):
+        file = DEFAULT_MODEL.with_name(_scored_file(commit := Commit(name, rev.strip(), own)))
+        if found := revision_model(commit.rev, own.with_suffix(".safetensors"), file.name):
+            get = shlex.join(["dvc", "get", ".", str(file), "--rev", name, "-o", _COPY])
+            return _of_run(commit, found, get)
     raise UserError(
         f"{name} is no file or folder, and no experiment or commit whose model is in DVC's cache",
         f"Give a model file, a released checkpoint, masks, or one of {', '.join(MODELS)}",
     )
 
 
-def _masks(name: str) -> Candidate:
-    MaskFiles(Path(name))  # refuses what holds no masks, before any other model runs
-    return Candidate(name, Path(name), {GIVEN_MASKS: {"path": name, "whole_videos": False}})
+def _scored_file(commit: Commit) -> str:
+    epoch = (commit.values.get("evaluate") or {}).get("epoch")
+    start = Start((commit.values.get("train") or {}).get("start_from"))
+    return epoch_file(epoch) if epoch and not start.masks else DEFAULT_MODEL.name
 
 
-def _config_of(file: Path) -> dict[str, Any]:
-    return read_model_file(file, weights=False)[0]
+def _of_run(commit: Commit, path: Path, first_step: str = "") -> Candidate:
+    """Return a run's model; refuse given masks that are no longer those which it scored."""
+    given = (file := ModelFile.of(path)).config.get(GIVEN_MASKS, {})
+    if "digest" in given and files_digest(resolve_in_repo(Path(given["path"]))) != given["digest"]:
+        raise UserError(
+            f"{commit.name} scored the masks of {given['path']}, which have changed since",
+            "Restore them, or give their path to score today's",
+        )
+    return Candidate(commit.name, file, first_step, commit)
+
+
+def _masks(name: str, path: Path) -> Candidate:
+    MaskFiles(path)  # refuses what holds no masks, before any data are prepared
+    config = {GIVEN_MASKS: {"path": str(path), "whole_videos": False}}
+    return Candidate(name, ModelFile(path, config, ""))

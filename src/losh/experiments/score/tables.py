@@ -1,6 +1,7 @@
 """Show comparisons of models: on the screen, and as CSV, Markdown or LaTeX."""
 
 import math
+import re
 import shlex
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -10,13 +11,13 @@ from typing import Any
 import pandas as pd
 from tabulate import tabulate
 
-from losh.core.params import EvaluateParams
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.manifests import require_replaceable, write_manifest
 from losh.core.runtime.plugin import has_tool
 from losh.core.runtime.spreadsheets import write_table
 from losh.errors import UserError
 from losh.evaluate.bootstrap import FEWEST_CLIPS
+from losh.evaluate.main_scores import MODEL_LABELS
 from losh.experiments.ablation.best_row import predict_options
 from losh.experiments.ablation.comparison import HEADINGS
 from losh.experiments.ablation.escaping import latex_text, markdown_text
@@ -32,7 +33,7 @@ _LACKS_CACHE = (
 )
 
 
-def screen(one: Comparison, params: EvaluateParams) -> str:
+def screen(one: Comparison) -> str:
     """Return all that `losh score` prints of a split."""
     header, *rows = _main_table(one)
     parts = [f"{_title(one)}\n{_plain(rows, header)}"]
@@ -56,7 +57,7 @@ def screen(one: Comparison, params: EvaluateParams) -> str:
     which = "on which the models differ most" if models[1:] else "with the lowest scores"
     table = _plain(rows, ["video", "sentence", *models], texts=2)
     parts.append(f"{heading} of the sentences {which}\n{table}")
-    return "\n\n".join([*parts, _verdict(one, params)])
+    return "\n\n".join([*parts, _verdict(one)])
 
 
 def _title(one: Comparison) -> str:
@@ -89,7 +90,7 @@ def _of_a_model(one: Comparison, run: Run) -> list[Any]:
     return [scores[name] - scores.iloc[0], *interval, run.seconds, int(run.had_cache)]
 
 
-def _verdict(one: Comparison, params: EvaluateParams) -> str:
+def _verdict(one: Comparison) -> str:
     """Name the winner and how to use it, or say that the data cannot tell."""
     best, *others = (run.model for run in one.runs)
     close = [x.name for x in others if one.intervals.get(x.name, (0, 0))[1] >= 0]
@@ -112,12 +113,22 @@ def _verdict(one: Comparison, params: EvaluateParams) -> str:
             f"The data cannot tell whether {best.name} is better than {' or '.join(close)}: {why}. "
             + " ".join(leads)
         )
-    if GIVEN_MASKS in best.config or not has_tool():
+    if others and _has_drawn_labels(one.runs[0]):
+        return f"No winner is named, since {best.name} has made labels that it is scored on."
+    if one.runs[0].has_other_code:
+        return f"{verdict}. To use it, check out its code."
+    if GIVEN_MASKS in best.file.config or not has_tool():
         return f"{verdict}."
     command = ["losh", "predict", "VIDEO", "SENTENCE", "--model", best.file_name]
-    command += predict_options({f"evaluate.{key}": value for key, value in params})
+    command += predict_options({f"evaluate.{key}": value for key, value in one.runs[0].params})
     steps = filter(None, [best.first_step, shlex.join(command)])
     return "\n    ".join([f"{verdict}. To use it:", *steps])
+
+
+def _has_drawn_labels(run: Run) -> bool:
+    """Whether the column made_by names this model."""
+    makers = run.scores.get(MODEL_LABELS, "").rpartition(" made ")[0].lower().split(", ")
+    return not {run.model.name.lower(), Path(run.model.name).stem.lower()}.isdisjoint(makers)
 
 
 def require_outputs(paths: Sequence[Path], overwrite: bool) -> None:
@@ -134,7 +145,8 @@ def write_output(path: Path, comparisons: Sequence[Comparison]) -> None:
     if path.suffix.lower() == ".csv":
         table = pd.DataFrame([row for one in comparisons for row in _records(one)], dtype=object)
         first = ["dataset", "split", "by", "group", "video", "model", "sentences"]
-        table = table[[*first, *table.columns.drop([*first, *_OF_A_MODEL]), *_OF_A_MODEL]]
+        last = [*_OF_A_MODEL, "marks"]
+        table = table[[*first, *table.columns.drop([*first, *last]), *last]]
         rows = table.map(lambda x: round(x, 6) if isinstance(x, float) else x).map(
             lambda x: "" if pd.isna(x) else x
         )
@@ -152,6 +164,7 @@ def _records(one: Comparison) -> Iterator[dict[str, Any]]:
     for run in one.runs:
         whole = {"by": "all", "model": run.model.name, "sentences": len(one.sentences)}
         others = dict(zip(_OF_A_MODEL, _of_a_model(one, run), strict=True))
+        others["marks"] = " ".join(f"The scores {mark}." for mark in run.marks)
         yield about | whole | one.scores.loc[run.model.name].to_dict() | others
     lines = [(by, x, "", n, row) for by, t in one.groups.items() for x, n, *row in t.itertuples()]
     lines += [("sentence", key[-1], key[0], 1, row) for key, *row in one.sentences.itertuples()]
@@ -189,6 +202,7 @@ def _caption(one: Comparison) -> str:
 def _plain(rows: list[list[str]], header: list[str], texts: int = 1) -> str:
     """Align the first `texts` columns to the left, and the numbers to the right."""
     sides = ["left"] * texts + ["right"] * (len(header) - texts)
+    rows = [[re.sub(r"[\x00-\x1f\x7f-\x9f]", "?", cell) for cell in row] for row in rows]
     return tabulate(rows, header, "simple", disable_numparse=True, colalign=sides)
 
 

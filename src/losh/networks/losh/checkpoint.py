@@ -24,7 +24,8 @@ from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import explained, failed_model
 from losh.core.runtime.state_dicts import _uncompiled
 from losh.errors import UserError
-from losh.migrations.model_files import match_cross_blocks, translate_config
+from losh.migrations.model_files import match_cross_blocks
+from losh.migrations.model_headers import translate_config
 from losh.networks.backbones.weights import few_of, misfits
 from losh.networks.losh.contract import RVOSPipeline
 from losh.networks.losh.files import (

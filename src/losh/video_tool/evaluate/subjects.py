@@ -9,10 +9,11 @@ from typing import Any
 from losh.core.media.masks import decode
 from losh.core.runtime.files import is_file, write_json
 from losh.evaluate.cases import write_comparison
-from losh.evaluate.evaluation import score_masks, score_untrained
+from losh.evaluate.evaluation import predict_and_score, score_untrained
 from losh.evaluate.request import Request, Scored
 from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup
 from losh.evaluate.untrained import Untrained
+from losh.inference.job import ModelFile
 from losh.inference.segmenter import Segmenter
 from losh.video_tool.trained_head.model import HeadWithFallback
 from losh.video_tool.trained_head.requests import Vocabulary
@@ -31,22 +32,24 @@ NAMED, DRAWN = 3, 12
 def score_with_fallback(data: DatasetSetup, request: Request) -> Scored:
     """Score a model of `train.fallback` on whole videos, and, if asked, its fallback alone."""
     request = replace(request, whole_videos=True)
-    setup, result = score_masks(data, request, segmenter := request.segmenter(data))
+    setup, result = predict_and_score(data, request)
     if not data.params.untrained:
         return setup, result
-    model, table = segmenter.tracker, data.expressions()
+    job = request.job
+    model, table = job.segmenter.tracker, data.expressions()
     assert isinstance(model, HeadWithFallback) and model.stored
     if is_file(model.stored / UNTRAINED):  # train.fallback_clips
         table = table[[is_file(answers_file(model.stored, video)) for video in table["video"]]]
-    alone = replace(request, model=Path(model.name), config={}, part=model.name)
-    before = score_untrained(data, alone, Segmenter(model.untrained()), table)
+    named = ModelFile.of(Path(model.name))
+    alone = replace(job, model=named, part=model.name, load=lambda: Segmenter(model.untrained()))
+    before = score_untrained(data, replace(request, job=alone), table)
     before.add_to(result)
     # Where the two scores are equal, losh_sam2 may have answered for a trained subject.
     same = (x for x in result.rows if x.key in before.rows and x.quality == before.rows[x.key][0])
     videos, head = {x.video for x in same if Vocabulary(model.subjects).subjects_of(x.text)}, {}
     if len(table := table[table["video"].isin(videos)]):
-        alone = replace(request, part="the head")
-        head = score_untrained(data, alone, Segmenter(model.head_alone()), table).rows
+        alone = replace(job, part="the head", load=lambda: Segmenter(model.head_alone()))
+        head = score_untrained(data, replace(request, job=alone), table).rows
     if data.processes.is_main and model.subjects:
         qualities = {key: quality for key, (quality, _) in head.items()}
         write_subjects(setup, result.rows, before, qualities, model.subjects)

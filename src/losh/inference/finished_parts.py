@@ -13,10 +13,11 @@ from pydantic import TypeAdapter
 
 from losh.core.reuse.items import read_item, row_of, write_item
 from losh.core.reuse.store import shared_items
-from losh.core.runtime.distributed import Processes, require_shared_folder
 from losh.core.runtime.files import add_to_zip, atomic_write, resolve_in_repo
 from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.locks import keep_newest, prune
+from losh.core.runtime.ranks import Rank, require_shared_folder
+from losh.errors import UserError
 
 KEPT, KEPT_BYTES = 100, 2e9
 """Of the other evaluations, so many of the newest stay, as far as they fit into so many bytes. The
@@ -47,7 +48,7 @@ class Part:
 class FinishedParts:
     """One item for each finished part; its PNG files are a zip.
 
-    The folder is named by all that the parts share (`identity`), and an item by its own data.
+    The folder is named by all that the masks share (`Job.name`), and an item by its own data.
     """
 
     folder: Path | None = None
@@ -59,13 +60,18 @@ class FinishedParts:
     reused: int = field(default=0, init=False)
     """How many of them it has read."""
 
+    def item(self, key: Any) -> Path:
+        """Return the zip of a part's PNG files; its values lie in the `row_of` that."""
+        assert self.folder is not None
+        return self.folder / f"{fingerprint(key)}.zip"
+
     def read(
         self, key: Any, kind: Any = Any, fits: Callable[[Any], bool] = lambda _: True
     ) -> Part | None:
         """Return a part, with values of type `kind`; None if it is missing, damaged or unfit."""
         if self.folder is None:
             return None
-        item = self.folder / f"{fingerprint(key)}.zip"
+        item = self.item(key)
         if (kept := read_item(item, by_contents=True)) is None or not fits(kept["values"]):
             return None
         part = Part(_adapter(kind).validate_python(kept["values"]))
@@ -85,7 +91,7 @@ class FinishedParts:
         if self.out and (added := _added_file(self.out)) and not (self.folder / _ADDED).exists():
             print(f"note: each run computes all videos, since reuse would not write {added} again")
             (self.folder / _ADDED).write_bytes(os.fsencode(added.name))
-        item = self.folder / f"{fingerprint(key)}.zip"
+        item = self.item(key)
         if part.masks:
             with atomic_write(item) as file, zipfile.ZipFile(file, "w") as archive:
                 for name, data in part.masks.items():
@@ -94,9 +100,20 @@ class FinishedParts:
         self.files.append(item if part.masks else row_of(item))
 
 
+def read_masks(item: Path, kind: Any) -> Any:
+    """Return the masks of a type that `predict` has kept in an item.
+
+    Raises:
+        UserError: it was removed or damaged since.
+    """
+    if (kept := read_item(item)) is None:
+        raise UserError(f"{row_of(item)} was removed or damaged meanwhile", "Run the command again")
+    return _adapter(kind).validate_python(kept["values"]["masks"])
+
+
 @contextmanager
 def finished_parts(
-    scratch: Path, name: str, processes: Processes, out: Path, keeps: bool
+    scratch: Path, name: str, processes: Rank, out: Path, keeps: bool
 ) -> Iterator[FinishedParts]:
     """Open a model's folder. Another evaluation of the same model waits meanwhile.
 

@@ -1,0 +1,63 @@
+"""Run one step of `losh score` for another commit's command: `python -m` this, then a JSON file.
+
+The file asks for `texts` or `masks`, and is replaced by the answer. The command may be of any later
+release, so keep this module's name and what it reads.
+"""
+
+import json
+import sys
+from contextlib import redirect_stdout
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any
+
+import pandas as pd
+
+from losh.core.media.stores import FrameStore
+from losh.core.params import EvaluateParams, ShortTextParams, ZeroShotParams
+from losh.core.runtime.machine import keep_freed_memory
+from losh.core.runtime.progress import without_status
+from losh.core.runtime.ranks import Rank
+from losh.core.stage.startup import tune_process
+from losh.errors import UserError, friendly
+from losh.inference.finished_parts import FinishedParts
+from losh.inference.job import Job, ModelFile
+from losh.inference.predict import predict
+from losh.short_text.parse import parse_text
+
+
+def _texts(asked: dict[str, Any]) -> dict[str, Any]:
+    section = ShortTextParams.model_validate(asked["params"]["short_text"])
+    parse_text(Path(asked["expressions"]), Path(asked["out"]), section)
+    return {}
+
+
+def _masks(asked: dict[str, Any]) -> dict[str, Any]:
+    root, params = Path(asked["root"]), asked["params"]
+    job = Job(
+        ModelFile.of(Path(asked["model"])),
+        EvaluateParams.model_validate(params["evaluate"]),
+        FrameStore(root / "frames" / asked["dataset"]),
+        root,
+        zero_shot=ZeroShotParams.model_validate(params.get("zero_shot") or {}),
+        scratch=Path(asked["scratch"]),
+    )
+    table, kept = pd.DataFrame(asked["expressions"]), FinishedParts(Path(asked["folder"]))
+    return asdict(predict(job, table, asked["form"], kept, Rank()))
+
+
+@friendly
+def _answer(file: Path) -> None:
+    tune_process()
+    keep_freed_memory()
+    asked = json.loads(file.read_bytes())
+    try:
+        with redirect_stdout(sys.stderr), without_status():
+            answer = {"texts": _texts, "masks": _masks}[asked["step"]](asked)
+    except UserError as error:
+        answer = {"error": str(error)}
+    file.write_text(json.dumps(answer), encoding="ascii")
+
+
+if __name__ == "__main__":
+    _answer(Path(sys.argv[1]))
