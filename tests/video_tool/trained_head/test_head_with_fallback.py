@@ -18,16 +18,18 @@ from fixtures.study import NAME, my_videos, run_study, score_study, subjects_of,
 from fixtures.tiny_training import tiny_params
 
 import losh
-from losh.bases.light.dense import DenseObjective
+from losh.bases.light.dense import DenseObjective, FineDecoder
 from losh.cli import main
 from losh.commands.summary import print_summary
 from losh.core.media.j_and_f import j_and_f
 from losh.core.media.masks import encode
 from losh.core.media.resizing import InputSize
+from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import write_json
 from losh.data.clips.batches import make_batch
 from losh.data.clips.dataset import ClipDataset
 from losh.errors import UserError
+from losh.networks.losh.header import LEARNT, config_of
 from losh.networks.losh.structures import Targets
 from losh.networks.pretrained.frozen.vision import FrameEncoders
 from losh.report.dataset import DatasetSection
@@ -117,6 +119,16 @@ def test_no_choice_rests_on_a_test_clip(study):
         assert scores[name] == [
             pytest.approx(table[name]["splits"]["valid"]["untrained"], abs=1e-4)
         ]
+
+
+def test_the_file_knows_its_training_clips_and_its_code(study, monkeypatch):
+    file = study[0] / "data/model/model.safetensors"
+    videos = FrameStore(study[0] / "data/frames" / NAME).videos
+    assert config_of(file)[LEARNT] == sorted(videos[name]["footage"] for name in "ab")
+    usual = FineDecoder.forward
+    monkeypatch.setattr(FineDecoder, "forward", lambda *x: usual(*x).tanh())
+    with chdir(study[0]), one_line_error("model.safetensors", "train.start_from"):
+        losh.load()
 
 
 def test_the_library_gives_what_was_scored_and_leaves_an_absent_object_empty(study, model):
