@@ -148,6 +148,7 @@ def _isolated() -> Iterator[None]:
             stack.callback(torch.set_num_threads, threads)
             torch.set_num_threads(1)
         # After set_float32_matmul_precision("medium"), oneDNN would multiply in bfloat16.
-        stack.callback(setattr, torch.backends.mkldnn, "enabled", torch.backends.mkldnn.enabled)
-        torch.backends.mkldnn.enabled = False
+        onednn: Any = torch.backends.mkldnn
+        stack.callback(setattr, onednn, "enabled", onednn.enabled)
+        onednn.enabled = False
         yield
