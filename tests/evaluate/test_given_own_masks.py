@@ -18,11 +18,11 @@ from PIL import Image
 
 from losh.core.media.masks import encode_mask
 from losh.core.params import FolderParams
+from losh.core.reuse.digests import files_digest
 from losh.core.runtime.manifests import Manifest, manifest_of
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.errors import UserError
-from losh.evaluate.mask_files import masks_digest
 from losh.video_tool.predict.marks import marked_png
 
 SIZE = (16, 64)
@@ -175,9 +175,9 @@ def test_a_prompt_is_not_taken_for_a_sentence_that_it_only_holds():
 
 
 def test_the_digest_follows_the_recorded_sentences():
-    before = masks_digest(Path(write_predicted()))
+    before = files_digest(Path(write_predicted()))
     Manifest({}, sentences={"1": "another"}).write(manifest_of(Path("theirs/a")))
-    assert masks_digest(Path("theirs")) != before
+    assert files_digest(Path("theirs")) != before
 
 
 @pytest.mark.parametrize("name_of", [from_zero, from_one])

@@ -8,6 +8,7 @@ from losh.checks.models import NamedFile, checks_of, is_path
 from losh.core.params import Params
 from losh.core.params.flow import is_checkpoint_name
 from losh.core.recipes import recipe_files
+from losh.core.reuse.digests import files_digest
 from losh.core.runtime.files import exists, is_dir, is_file, resolve_in_repo
 from losh.core.runtime.hashes import content_digest
 from losh.errors import UserError
@@ -158,7 +159,7 @@ def import_released(params: Params) -> None:
 
 def _checked_masks(path: Path, data: Path) -> str:
     """Refuse a folder or zip that holds no masks or is an output; return its digest."""
-    from losh.evaluate.mask_files import MaskFiles, masks_digest  # imports OpenCV
+    from losh.evaluate.mask_files import MaskFiles  # imports OpenCV
 
     if _lies_in(path, data / "evaluate"):
         raise UserError(
@@ -166,7 +167,7 @@ def _checked_masks(path: Path, data: Path) -> str:
             "Copy it to another folder, such as checkpoints/",
         )
     MaskFiles(path)
-    return masks_digest(path)
+    return files_digest(path)
 
 
 def _lies_in(path: Path, output: Path) -> bool:

@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from math import fsum
 
 import numpy as np
-from scipy.optimize import linear_sum_assignment
+import scipy  # which loads a subpackage only when it is used
 
 from losh.core.media.j_and_f import JF, pairwise_j_and_f
 
@@ -61,6 +61,6 @@ class UnsupervisedVideo:
         # are not candidates.
         candidates = max(self.last_label, len(self.instances))
         j, f = self.sums[:, :candidates] / self.num_frames  # [P, O] each
-        predicted, true = linear_sum_assignment((j + f) / 2, maximize=True)
+        predicted, true = scipy.optimize.linear_sum_assignment((j + f) / 2, maximize=True)
         by_object = sorted(zip(true, predicted, strict=True))
         return [(float(j[p, o]), float(f[p, o])) for o, p in by_object]

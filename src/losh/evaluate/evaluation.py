@@ -13,6 +13,7 @@ import pandas as pd
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams, Params, ZeroShotParams
 from losh.core.reuse.cache_key import Edited, StartingCode, say_reused
+from losh.core.reuse.digests import files_digest
 from losh.core.runtime.files import is_file
 from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.hub import model_file
@@ -24,7 +25,7 @@ from losh.errors import UserError
 from losh.evaluate.cases import samples_of_strips
 from losh.evaluate.given_masks import GivenMasks
 from losh.evaluate.main_scores import GIVEN, READ_AS
-from losh.evaluate.mask_files import MASKS_ZIP, masks_digest, merge_submissions
+from losh.evaluate.mask_files import MASKS_ZIP, merge_submissions
 from losh.evaluate.masks import KeptMasks
 from losh.evaluate.metric_names import require_free_names
 from losh.evaluate.protocols import Protocol, protocol_of
@@ -196,7 +197,7 @@ def score_untrained(
 def _score_given(data: DatasetSetup, request: Request, path: Path) -> Scored:
     require_free_names()
     job, processes, table = request.job, data.processes, data.expressions()
-    digest, masks = masks_digest(path, job.scratch), GivenMasks(path, data)
+    digest, masks = files_digest(path, job.scratch), GivenMasks(path, data)
     if request.has_others and not masks.files.mentions(data.store.videos):
         setup, result = data.with_masks(masks), Result()
         if processes.is_main:
@@ -212,7 +213,7 @@ def _score_given(data: DatasetSetup, request: Request, path: Path) -> Scored:
             try:
                 result = score(setup, protocol_of(data.store.index, request.whole_videos), table)
             finally:  # also after Ctrl-C
-                if scores.folder and masks_digest(path, job.scratch) != digest:
+                if scores.folder and files_digest(path, job.scratch) != digest:
                     prune(scores.folder, keep=set())
                     raise UserError(f"{path} changed while it was scored", "Run the command again")
         result.metrics |= {READ_AS: "; ".join(masks.notes)} if masks.notes else {}

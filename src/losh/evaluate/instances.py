@@ -8,9 +8,8 @@ from collections.abc import Sequence
 
 import numpy as np
 import pandas as pd
+import scipy  # which loads a subpackage only when it is used
 from pycocotools import mask as coco_mask
-from scipy.sparse import csr_array
-from scipy.sparse.csgraph import maximum_bipartite_matching
 
 from losh.core.media.masks import Rle, area, share_within
 from losh.core.media.stores import Annotation, FrameStore
@@ -54,4 +53,6 @@ def matches(masks: Sequence[Rle], truths: Sequence[Rle]) -> np.ndarray:
     if not (masks and truths):
         return np.full(len(masks), -1)
     ious = coco_mask.iou([*masks], [*truths], [0] * len(truths))
-    return maximum_bipartite_matching(csr_array(ious > MATCH), "column")
+    return scipy.sparse.csgraph.maximum_bipartite_matching(
+        scipy.sparse.csr_array(ious > MATCH), "column"
+    )

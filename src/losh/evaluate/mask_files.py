@@ -26,11 +26,10 @@ from losh.core.media.images import open_image
 from losh.core.media.masks import Rle, encode_mask
 from losh.core.media.pictures import frame_count, read_labels
 from losh.core.media.tiffs import TIFFS
-from losh.core.reuse.digests import files_below, remembered
+from losh.core.reuse.digests import files_below
 from losh.core.runtime.files import OpenFiles, add_to_zip, atomic_write
-from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.limits import check_size
-from losh.core.runtime.manifests import manifest_of, read_manifest
+from losh.core.runtime.manifests import read_manifest
 from losh.core.runtime.user_files import parse_json, read_limited
 from losh.errors import UserError, reason
 from losh.evaluate.mask_pixels import THRESHOLD, is_soft, values_of
@@ -126,17 +125,6 @@ def merge_submissions(parts: Iterable[Path], path: Path) -> None:
         for name in sorted(name for name in sources if name.endswith(".png")):
             add_to_zip(target, name, opened(sources[name]).read(name))
     opened.cache_clear()
-
-
-def masks_digest(path: Path, scratch: Path = SCRATCH) -> str:
-    """Digest a zip or folder of masks; only files that may have changed are read again."""
-    files = files_below(path, ["."])
-    folders = {os.path.dirname(name) for name, _ in files}
-    folders = (folders | {*map(os.path.dirname, folders)}) - {"", "."}
-    # Manifests are hidden, but say which sentences the masks are of.
-    manifests = [(f"{name}/", manifest_of(path / name)) for name in sorted(folders)]
-    with remembered(path, scratch, trusts_links=False) as digests:
-        return digests.of([*files, *manifests])
 
 
 class MaskFiles:

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
+import scipy  # which loads a subpackage only when it is used
 from pycocotools import mask as coco_mask
-from scipy.optimize import linear_sum_assignment
 
 from losh.core.media.masks import Rle, iou
 from losh.core.media.stores import Annotation
@@ -62,7 +62,7 @@ def picks_of(fits: np.ndarray, own: Sequence[int]) -> Picks:
     best = fits.max(axis=1, keepdims=True)
     suits = ((fits >= CLOSE * best) | (best < LEAST))[:, own]
     wrong = np.flatnonzero(~suits.diagonal()).tolist()
-    left = len(own) - int(suits[linear_sum_assignment(suits, maximize=True)].sum())
+    left = len(own) - int(suits[scipy.optimize.linear_sum_assignment(suits, maximize=True)].sum())
     # One wrong pick alone can always change places with a mask that shows nothing.
     mended = len(wrong) - left
     return Picks(int((best >= LEAST).sum()), wrong, mended if mended > 1 else 0)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 
 import numpy as np
 import pandas as pd
-from scipy import stats
+import scipy  # which loads a subpackage only when it is used
 
 from losh.evaluate import bootstrap
 from losh.experiments.ablation import pretrained
@@ -41,7 +41,7 @@ def summarise(runs: pd.DataFrame, score: str) -> pd.DataFrame:
     """
     table = runs.dropna(subset=[score]).groupby(GROUP, sort=False)
     rows = table[score].agg(seeds="count", mean="mean", sd="std")
-    half = stats.t.ppf(0.975, rows["seeds"] - 1) * rows["sd"] / rows["seeds"] ** 0.5
+    half = scipy.stats.t.ppf(0.975, rows["seeds"] - 1) * rows["sd"] / rows["seeds"] ** 0.5
     rows = rows.assign(low=rows["mean"] - half, high=rows["mean"] + half)
     if f"{score}_interval.low" in runs:
         for end in ("low", "high"):
@@ -82,7 +82,7 @@ def differences(
             continue
         gains = pairs[score] - pairs[f"{score}_other"]
         tested = len(gains) > 1 and np.ptp(gains) > 1e-12
-        p_value = stats.ttest_1samp(gains, 0).pvalue if tested else math.nan
+        p_value = scipy.stats.ttest_1samp(gains, 0).pvalue if tested else math.nan
         tables = [
             [samples(rev, group["dataset"]) for rev in revs]
             for revs in zip(pairs["rev"], pairs["rev_other"], strict=True)
@@ -95,7 +95,9 @@ def differences(
             covered = f" of {len(both)} of {len(gains)} seeds" if len(both) < len(gains) else ""
             is_few = bootstrap.has_few_clips(mine)
         compared = pd.concat([side[side["seed"].isin(pairs["seed"])] for side in (ours, theirs)])
-        by_seed = stats.t.ppf(0.975, len(gains) - 1) * gains.sem() if len(gains) > 1 else math.nan
+        by_seed = (
+            scipy.stats.t.ppf(0.975, len(gains) - 1) * gains.sem() if len(gains) > 1 else math.nan
+        )
         low, high = interval or (math.nan, math.nan)
         half = math.hypot(by_seed, (high - low) / 2)
         mean = gains.mean()
