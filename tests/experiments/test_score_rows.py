@@ -22,6 +22,7 @@ from losh.cli import main
 from losh.core.media.stores import FrameStore
 from losh.core.reuse import cache_key
 from losh.core.reuse.digests import files_digest
+from losh.evaluate.mask_files import MaskFiles
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.experiments.score import datasets
 from losh.networks.losh.checkpoint import load_model, save_model
@@ -145,6 +146,18 @@ def test_masks_of_one_split_or_with_gaps_need_no_project(untrained, predicted, c
     assert "--allow-missing" in refusal(capsys, other, "theirs", folder=folder) and not predicted
     table = command("theirs", folder=folder, options=["--allow-missing"])
     assert whole(table, "j") == {"theirs": 7 / 8} and "1 of 8" in table["marks"][0]
+
+
+def test_given_masks_are_read_once_and_again_only_for_other_labels(monkeypatch):
+    make_squares(folder := Path("clips"), *SQUARES)
+    write_masks("theirs", ["a", "bb"])
+    read, values = [], MaskFiles.values
+    monkeypatch.setattr(MaskFiles, "values", lambda *x: read.append(x[1]) or values(*x))
+    first = command("theirs", folder=folder)
+    assert len(read) == len({*read}) == 8
+    assert command("theirs", folder=folder).equals(first) and len(read) == 8
+    write_rows(folder, "video,expression,object,split,set", SQUARES[0], "bb,the disc,2,test,")
+    assert whole(command("theirs", folder=folder)) != whole(first) and len(read) == 16
 
 
 def test_no_model_wins_by_labels_that_it_drew(capsys):

@@ -34,7 +34,7 @@ from losh.evaluate.result_files import write_result
 from losh.evaluate.setup import DatasetSetup, ModelSetup, Result
 from losh.evaluate.subset import mark_trial
 from losh.evaluate.untrained import Untrained, without_outputs
-from losh.inference.finished_parts import FinishedParts, finished_parts
+from losh.inference.finished_parts import FinishedParts, Part, finished_parts
 from losh.inference.job import Job, ModelFile
 from losh.inference.predict import predict_streams
 from losh.model_kinds import kind_of
@@ -203,7 +203,6 @@ def _score_given(data: DatasetSetup, request: Request, path: Path) -> Scored:
         if processes.is_main:
             print(f"note: {path}: it has no video of {data.name}, which gets no scores")
     else:
-        masks.check(table)
         # How the files are named is told from all videos and sentences together.
         asked = content_digest(data.store.root / "index.json"), table.to_csv()
         name = fingerprint(request.scoring_digest(), digest, asked, masks.skips, request.keeps)
@@ -211,14 +210,26 @@ def _score_given(data: DatasetSetup, request: Request, path: Path) -> Scored:
         with finished_parts(job.scratch, name, processes, out, request.keeps) as scores:
             setup = data.with_masks(masks, finished=scores)
             try:
+                notes = _check_once(masks, table, FinishedParts(scores.folder))
                 result = score(setup, protocol_of(data.store.index, request.whole_videos), table)
             finally:  # also after Ctrl-C
                 if scores.folder and files_digest(path, job.scratch) != digest:
                     prune(scores.folder, keep=set())
                     raise UserError(f"{path} changed while it was scored", "Run the command again")
-        result.metrics |= {READ_AS: "; ".join(masks.notes)} if masks.notes else {}
+        read_as = "; ".join(dict.fromkeys(notes + masks.notes))
+        result.metrics |= {READ_AS: read_as} if read_as else {}
     result.metrics[GIVEN] = job.model.config[GIVEN_MASKS]["path"]
     return setup, result
+
+
+def _check_once(masks: GivenMasks, table: pd.DataFrame, kept: FinishedParts) -> list[str]:
+    """Check given masks, unless the same have passed on the same labels; return their notes."""
+    if (part := kept.read("checked", list[str])) is None:
+        masks.check(table)
+        part = Part(masks.notes)
+        if masks.data.processes.is_main:
+            kept.write("checked", part)
+    return part.values
 
 
 def _can_run(start: Job, data: DatasetSetup) -> bool:

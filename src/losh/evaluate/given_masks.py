@@ -98,6 +98,10 @@ class GivenMasks(MaskSource):
                 (x, t) for x, t in wanted if x.instance in videos[x.video]["instances"][str(t)]
             ]
         label_maps = self._prepare(wanted, label_maps=protocol == "davis")
+        for row, t in wanted if self.store.traits.has_own_labels else ():
+            self._own_masks(row.video)  # its refusals hold with `skip` too
+            if not self.skips:
+                self._own_mask(row, t)
         for row, t in () if self.skips else {row.video: (row, t) for row, t in wanted}.values():
             size = self.store.annotation(row.video, t).size
             if label_maps:
@@ -130,12 +134,6 @@ class GivenMasks(MaskSource):
         is_own = self.store.traits.has_own_labels
         if self._has_masks:
             self._refuse_gaps(masks, [*videos], _OWN_LAYOUTS if is_own else LAYOUT)
-        for layout in map(self._layouts.__getitem__, videos if is_own else ()):
-            if layout not in self._own:
-                self._own[layout] = OwnMasks(self.files, self.store, layout)
-                layout.notes += self._own[layout].notes
-        for row, t in wanted if is_own and not self.skips else ():
-            self._own_mask(row, t)
         return label_maps
 
     def _is_gap(self, row: Any, t: int) -> bool:
@@ -152,8 +150,15 @@ class GivenMasks(MaskSource):
             self._gaps |= {(expression_key(row), t) for row in rows}
             return None
 
+    def _own_masks(self, video: str) -> OwnMasks:
+        """Read the masks of all of a user's videos that were judged with this one, once."""
+        if (layout := self._layouts[video]) not in self._own:
+            self._own[layout] = OwnMasks(self.files, self.store, layout)
+            layout.notes += self._own[layout].notes
+        return self._own[layout]
+
     def _own_mask(self, row: Any, t: int) -> Rle:
-        found = self._own[self._layouts[row.video]].tracks[expression_key(row)][t]
+        found = self._own_masks(row.video).tracks[expression_key(row)][t]
         if isinstance(found, UserError):
             raise found
         return found
@@ -181,9 +186,9 @@ class GivenMasks(MaskSource):
         """See MaskSource. It finds which kinds of files are given, and refuses their faults."""
         return self._prepare(self._frames_of(expressions), label_maps)
 
-    def of_video(self, video: str, expressions: pd.DataFrame, label_maps: bool) -> VideoMasks:
+    def of_video(self, video: str, rows: list[Any], label_maps: bool) -> VideoMasks:
         """See MaskSource. Only the annotated frames are read."""
-        rows, frames, maps = [*expressions.itertuples()], {}, {}
+        frames, maps = {}, {}
         for t in self.store.videos[video]["annotated"]:
             size = self.store.annotation(video, t).size
             if label_maps:

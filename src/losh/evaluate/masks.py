@@ -23,8 +23,8 @@ class MaskSource(ABC):
         return label_maps
 
     @abstractmethod
-    def of_video(self, video: str, expressions: pd.DataFrame, label_maps: bool) -> VideoMasks:
-        """Return the masks of a video's expressions, in their order.
+    def of_video(self, video: str, rows: list[Any], label_maps: bool) -> VideoMasks:
+        """Return the masks of a video's rows of the table of expressions, in their order.
 
         Raises:
             UserError: its frames or masks cannot be read.
@@ -64,9 +64,9 @@ class KeptMasks(MaskSource):
         """See MaskSource."""
         return sorted(self._identities.get(video.partition("/")[0], ()))
 
-    def of_video(self, video: str, expressions: pd.DataFrame, label_maps: bool) -> VideoMasks:
+    def of_video(self, video: str, rows: list[Any], label_maps: bool) -> VideoMasks:
         """See MaskSource."""
-        names = [*map(name_of, expressions.itertuples())]
+        names = [*map(name_of, rows)]
         if names[0] in self._failures:
             raise UserError(self._failures[names[0]])
         files, places = zip(*map(self._places.__getitem__, names), strict=True)

@@ -123,20 +123,20 @@ class VideoScorer:
         """
         setup, videos, skipped = self.setup, list[VideoScores](), list[str]()
         objects = expressions.groupby("video")["instance"].nunique() if self.explains else {}
-        share = [*by_video(setup.store, expressions)][setup.processes.share]
+        share = by_video(setup.store, expressions)[setup.processes.share]
         with setup.progress("video", len(share)) as bar:
-            for name, video, table in share:
+            for name, video, asked in share:
                 try:
-                    scores = self._kept_or_scored(name, video, table)
+                    scores = self._kept_or_scored(name, video, asked)
                 except UserError as error:
                     if setup.params.on_error != "skip" or isinstance(error, NotFinite):
                         raise
-                    ids = table["expression_id"]
+                    ids = [row.expression_id for row in asked]
                     skipped += [f"{video}, expression {name} {one}: {error}" for one in ids]
                 else:
                     rows = [  # the sets may have changed since the scores were kept
-                        replace(row, expression_set=own, objects=objects.get(video))
-                        for row, own in zip(scores.rows, table["expression_set"], strict=True)
+                        replace(row, expression_set=own.expression_set, objects=objects.get(video))
+                        for row, own in zip(scores.rows, asked, strict=True)
                     ]
                     videos.append(replace(scores, rows=rows))
                 bar.update()
@@ -145,25 +145,25 @@ class VideoScorer:
         rows = [row for video in videos for row in video.rows]
         return Result({}, rows, [why for _, some in shares for why in some]), videos
 
-    def _kept_or_scored(self, expression_set: str, video: str, table: pd.DataFrame) -> VideoScores:
+    def _kept_or_scored(self, expression_set: str, video: str, rows: list[Any]) -> VideoScores:
         """Return a video's scores, and add its masks to the submission."""
-        asked = table.drop(columns=["expression_set", "made_by"], errors="ignore")
-        key = [self.setup.identity(video), expression_set, asked.to_dict("records")]
-        key += [text in self.plurals for text in table["text"]]  # other videos decide that too
+        asked = [row._asdict() | {"expression_set": "", "made_by": ""} for row in rows]
+        key = [self.setup.identity(video), expression_set, asked]
+        key += [row.text in self.plurals for row in rows]  # other videos decide that too
         if (part := self.setup.finished.read(key, VideoScores)) is None:
-            self.setup.finished.write(key, part := self._score_video(video, table))
+            self.setup.finished.write(key, part := self._score_video(video, rows))
         if self.submission is not None:
-            names, rows = MaskNames(self.setup.store.index), table.itertuples()
+            names = MaskNames(self.setup.store.index)
             folders = {names.folder + names.expression(row) for row in rows if row.submitted}
             for name, data in part.masks.items():
                 if name.rpartition("/")[0] in folders:
                     add_to_zip(self.submission, name, data)
         return part.values
 
-    def _score_video(self, video: str, table: pd.DataFrame) -> Part:
+    def _score_video(self, video: str, rows: list[Any]) -> Part:
         """Score all of a video's rows together; the true masks of a frame are read once."""
-        setup, rows = self.setup, [*table.itertuples()]
-        masks = setup.masks.of_video(video, table, self.label_maps)
+        setup = self.setup
+        masks = setup.masks.of_video(video, rows, self.label_maps)
         names, annotated = MaskNames(setup.store.index), {*setup.store.videos[video]["annotated"]}
         scores, pngs, tracks = VideoScores(), dict[str, bytes](), [list[_Frame]() for _ in rows]
         for t, of_frame in masks.frames.items():

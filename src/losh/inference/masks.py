@@ -4,7 +4,6 @@
 change none.
 """
 
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -109,12 +108,11 @@ def name_of(asked: Any) -> str:
     return f"{asked.video}/{asked.expression_set}/{asked.expression_id}/{frame}"
 
 
-def by_video(
-    store: FrameStore, expressions: "pd.DataFrame"
-) -> "Iterator[tuple[str, str, pd.DataFrame]]":
-    """Yield the expressions that are predicted together, each group after its set and video."""
+def by_video(store: FrameStore, expressions: "pd.DataFrame") -> list[tuple[str, str, list[Any]]]:
+    """Return the rows that are predicted together, each group after its set and video."""
     # A user's sets only group the scores. A model may weigh a video's sentences together.
-    sets = expressions["expression_set"]
-    sets = sets.map(lambda _: "") if store.traits.has_own_labels else sets
-    for (name, video), table in expressions.groupby([sets, "video"]):
-        yield name, video, table
+    groups, is_own = dict[tuple[str, str], list[Any]](), store.traits.has_own_labels
+    rows: list[Any] = [*expressions.itertuples(index=False)]  # a table for each video is slow
+    for row in rows:
+        groups.setdefault(("" if is_own else row.expression_set, row.video), []).append(row)
+    return [(*key, groups[key]) for key in sorted(groups)]

@@ -90,14 +90,14 @@ class _Step:
     def videos(self, expressions: pd.DataFrame, label_maps: bool) -> Predicted:
         """Predict whole videos. Where few frames are stored, a network reads each one's window."""
         found, missing = Predicted(), list[tuple[list[Any], Callable[[], KeptPart]]]()
-        for _, video, table in [*by_video(self.store, expressions)][self.process.share]:
-            rows, key = [*table.itertuples()], None
+        for _, video, rows in by_video(self.store, expressions)[self.process.share]:
+            key = None
             with suppress(UserError):  # the prediction stops at it, or skips it
                 key = self._asked(video, rows, label_maps)
             if key and (part := self.find(key, rows)):
                 found.parts.append(part)
             else:
-                missing.append((rows, partial(self._video, video, table, label_maps)))
+                missing.append((rows, partial(self._video, video, rows, label_maps)))
         if missing:
             _ = self.job.segmenter  # a fault of the model skips no video
         with self._progress("video", len(missing)) as bar:
@@ -125,14 +125,12 @@ class _Step:
     def _reads_windows(self) -> bool:
         return self.job.has_network and self.store.index["protocol"] == "a2d"
 
-    def _video(self, video: str, table: pd.DataFrame, label_maps: bool) -> KeptPart:
+    def _video(self, video: str, rows: list[Any], label_maps: bool) -> KeptPart:
         from losh.inference.shorter_chunks import within_memory
 
-        key = sentences, sizes, order, *_ = self._asked(
-            video, rows := [*table.itertuples()], label_maps
-        )
+        key = sentences, sizes, order, *_ = self._asked(video, rows, label_maps)
         if self._reads_windows:
-            return self.keep(key, rows, masks := self._by_windows(table), masks.cost)
+            return self.keep(key, rows, masks := self._by_windows(pd.DataFrame(rows)), masks.cost)
         stored = StoredVideo(self.store, video)
         with Stopwatch() as watch, tf32_products(self.job.params.tf32):
             track = partial(_track, stored, sentences, dict(sizes), order)

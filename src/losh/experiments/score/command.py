@@ -99,7 +99,7 @@ def _compare(
     allow_missing: bool,
     has_others: bool,
 ) -> list[Comparison]:
-    """Prepare the data of all models, check all given masks, and only then run any model."""
+    """Prepare the data of all models, score all given masks, and only then run any model."""
     skipping = params.evaluate.model_copy(update={"on_error": "skip"} if allow_missing else {})
     of_masks, prepare = params.model_copy(update={"evaluate": skipping}), cache(dataset.prepare)
     plans = [
@@ -113,10 +113,11 @@ def _compare(
     for plan in (plan for plan in plans if plan.other_code):
         differs = some_of(plan.other_code)
         print(f"note: {plan.model.name} is run with its own code, which differs in {differs}")
-    runs = []
-    for number, plan in enumerate(plans, 1):
-        print(f"{plan.model.name} (model {number} of {len(plans)})")
-        runs.append(_run(plan))
+    done = dict[int, Run]()
+    for number, plan in sorted(enumerate(plans, 1), key=lambda one: not one[1].request.masks):
+        print(f"{plan.model.name} (model {len(done) + 1} of {len(plans)})")
+        done[number] = _run(plan)
+    runs = [done[number] for number in sorted(done)]
     code.require_unedited()
     subjects = dataset.subjects(plans[0].data.expressions()["text"])
     return compare(dataset.name, runs, subjects)

@@ -101,7 +101,7 @@ def _sections_of(config: dict[str, Any]) -> dict[str, Any]:
 
 
 def choose_videos(plans: list[Plan], split: str | None, has_others: bool) -> bool:
-    """Give all plans the same videos and protocol, and check all given masks.
+    """Give all plans the same videos and protocol.
 
     These are the videos of `split`, or else of the splits that all given masks have. Those that any
     model has learnt from are left out.
@@ -113,10 +113,10 @@ def choose_videos(plans: list[Plan], split: str | None, has_others: bool) -> boo
         False if the dataset lacks `split`.
 
     Raises:
-        UserError: the labels have changed meanwhile, no video is left, or see `GivenMasks.check`.
+        UserError: the labels have changed meanwhile, no video is left, or see `GivenMasks.splits`.
     """
     first = plans[0].data
-    if len({_labels_of(one.data.store) for one in plans}) > 1:
+    if len(plans) > 1 and len({_labels_of(one.data.store) for one in plans}) > 1:
         raise UserError(f"the labels of {first.name} changed meanwhile", "Run the command again")
     table = first.expressions()
     if split and split not in {*table["split"]}:
@@ -124,9 +124,8 @@ def choose_videos(plans: list[Plan], split: str | None, has_others: bool) -> boo
             return False
         splits = " or ".join(table["split"].unique())
         raise UserError(f"{first.name} has no scored split {split}", f"Take {splits}")
-    given = {x.model.name: GivenMasks(x.request.masks, x.data) for x in plans if x.request.masks}
-    splits_of = {name: masks.splits() for name, masks in given.items()}
-    shared = {*table["split"]}.intersection(*filter(None, splits_of.values()))
+    given = [GivenMasks(x.request.masks, x.data).splits() for x in plans if x.request.masks]
+    shared = {*table["split"]}.intersection(*filter(None, given))
     if not split and shared and (lacking := {*table["split"]} - shared):
         print(f"note: {' and '.join(sorted(lacking))} is left out, as some masks are not given")
     videos = {*table["video"][table["split"].isin([split] if split else shared or table["split"])]}
@@ -137,9 +136,6 @@ def choose_videos(plans: list[Plan], split: str | None, has_others: bool) -> boo
     for plan in plans:
         plan.data, plan.marks = replace(plan.data, only=frozenset(videos)), plan.marks | marks
         plan.request = replace(plan.request, has_others=has_others, whole_videos=whole)
-        masks = given.get(plan.model.name)
-        if masks and (not has_others or masks.files.mentions(first.store.videos)):
-            masks.check(plan.data.expressions())
     return True
 
 
