@@ -66,6 +66,18 @@ def test_the_old_form_is_read_too(tmp_path: Path):
     assert load_tensors(tmp_path / "old.pth", mmap=True)["a"].tolist() == [1.0, 1.0]
 
 
+def test_the_old_form_keeps_types_shared_storages_and_plain_values(tmp_path: Path):
+    whole = torch.arange(600.0).reshape(2, 300)
+    kinds = (torch.float64, torch.half, torch.bfloat16, torch.int64, torch.uint8, torch.bool)
+    saved = {f"{kind} {i}": whole.to(kind) for kind in kinds for i in range(30)}
+    saved |= {"row": whole[1], "turned": whole.T, "none": whole[:0].clone(), "one": torch.tensor(3)}
+    content = {"model": saved, "epoch": 7, "name": None}
+    torch.save(content, path := tmp_path / "old.pth", _use_new_zipfile_serialization=False)
+    read = load_tensors(path)
+    torch.testing.assert_close(read.pop("model"), saved, rtol=0, atol=0)
+    assert read == {"epoch": 7, "name": None}
+
+
 def test_reading_leaves_a_programs_allowed_classes_as_they_were(tmp_path: Path):
     torch.save({"weight": torch.ones(1)}, path := tmp_path / "weights.pth")
     with torch.serialization.safe_globals([Namespace]):

@@ -9,6 +9,7 @@ from typing import Any
 from safetensors import SafetensorError
 
 from losh.core.runtime.files import note_read
+from losh.core.runtime.old_torch_files import as_zip
 
 UNREADABLE = (
     OSError,
@@ -36,7 +37,7 @@ def load_tensors(path: Path, mmap: bool = False) -> Any:
     if path.suffix == ".safetensors":
         return load_file(path)
     mmap = mmap and zipfile.is_zipfile(path)  # files of PyTorch before 1.6 cannot be mapped
-    return torch.load(path, map_location="cpu", weights_only=True, mmap=mmap)
+    return torch.load(as_zip(path) or path, map_location="cpu", weights_only=True, mmap=mmap)
 
 
 def reason_of(error: Exception) -> str:
@@ -45,6 +46,8 @@ def reason_of(error: Exception) -> str:
     PyTorch's own message advises to load without weights_only, which runs any code in the file.
     """
     text = str(error)
+    if "not in the zipfile format" in text:  # where a library calls `torch.load` itself
+        return f"{NOT_TENSORS}, or is of PyTorch before 1.6; save it again as .safetensors"
     if isinstance(error, pickle.UnpicklingError) or "weights_only" in text:
         name = re.search(r"(?:GLOBAL|global:?|class) `?([\w.]+\.\w+)", text)
         if name and "nsupported" in text:
