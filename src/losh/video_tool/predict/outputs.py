@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import secrets
 import shutil
 import tempfile
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -264,13 +265,16 @@ def mask_folder(path: Path, option: str) -> Iterator[Path]:
     """
     path = path.resolve()  # replace the directory, not a link to it
     path.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=path.parent, prefix=".part-") as part:
-        (folder := Path(part, "folder")).mkdir()  # `part` is private, whatever the umask
+    folder = path.with_name(f".part-{secrets.token_hex(6)}")
+    folder.mkdir()  # one of `tempfile` would be private, whatever the umask
+    try:
         yield folder
         if path.exists():
             _refuse_other_files(path, option)
             shutil.rmtree(path)
         folder.rename(path)
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
 
 
 def write_masks(folder: Path, name: str, masks: np.ndarray) -> None:
