@@ -117,7 +117,10 @@ def test_a_picture_is_trained_on_as_a_pseudo_clip_and_scored_alone(project: Path
 
 def test_each_split_of_pictures_has_its_scores(project: Path):
     found = scores(project, "refcoco")
-    assert found.pop("subset") == "1 of 4 training images missing"
+    assert found.pop("subset").endswith(
+        "10,830 of 10,834 val sentences missing, 1 of 4 training images missing, "
+        "in mevis, 1,659 of 1,662 training videos missing"
+    )
     assert set(found) == {"val", "testA", "testB", "samples", "scored_samples", "skipped"}
     assert found["samples"] == 12
     table = pd.read_csv(project / "data/evaluate/refcoco/expressions.csv", dtype={"frame": int})

@@ -20,8 +20,9 @@ def subset_marks(setup: DatasetSetup, result: Result) -> dict[str, str]:
     parts = [f"{len(result.skipped)} sample(s) skipped"] if result.skipped else []
     parts += left_out(setup.root, name, setup.store.index, of_training=False)
     if is_file(record := setup.root / "model" / LEFT_OUT):
-        for dataset, lines in read_json(record, "dvc repro train").items():
-            parts += [line if dataset == name else f"in {dataset}, {line}" for line in lines]
+        trained = read_json(record, "dvc repro train")
+        parts += trained.pop(name, [])
+        parts += [f"in {dataset}, {line}" for dataset, lines in trained.items() for line in lines]
     return marks | ({SUBSET: ", ".join(parts)} if parts else {})
 
 
