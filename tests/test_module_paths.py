@@ -15,7 +15,7 @@ from losh.video_tool.stages.compute_features import SCENE_ITEMS
 
 ROOT = Path(__file__).parents[1]
 PACKAGE = ROOT / "src/losh"
-NO_MODULES = {"losh.help_all"}
+NO_MODULES = {"losh.help_all", "losh.typed"}
 
 
 @cache

@@ -16,9 +16,9 @@ from fixtures.scored_datasets import masks_as_model, score, take_dataset
 from fixtures.tiny_training import TINY_FRAMES
 from PIL import Image
 
+from losh.core.given_files import files_digest
 from losh.core.media.masks import encode_mask
 from losh.core.params import FolderParams
-from losh.core.reuse.digests import files_digest
 from losh.core.runtime.manifests import Manifest, manifest_of
 from losh.data.download import download
 from losh.data.frames import extract_frames

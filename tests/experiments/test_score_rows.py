@@ -19,9 +19,9 @@ from fixtures.tiny_training import TINY_SHAPES
 from safetensors.numpy import save_file
 
 from losh.cli import main
+from losh.core.given_files import files_digest
 from losh.core.media.stores import FrameStore
 from losh.core.reuse import cache_key
-from losh.core.reuse.digests import files_digest
 from losh.evaluate.mask_files import MaskFiles
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.experiments.score import datasets

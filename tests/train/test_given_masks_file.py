@@ -3,7 +3,7 @@
 from fixtures.tiny_training import tiny_params
 
 from losh.checks.named_files import named_files
-from losh.core.reuse.digests import files_digest
+from losh.core.given_files import files_digest
 from losh.core.runtime.manifests import manifest_of
 from losh.networks.losh.header import GIVEN_MASKS, config_of
 from losh.train.training import train

@@ -110,10 +110,11 @@ import sys
 from functools import partial
 from losh.evaluate import evaluation
 from losh.core.configuration import load_params
+from losh.core.runtime import distributed
 from losh.core.runtime.distributed import launch, stop
 
 def score(names):
-    evaluation.stop = lambda: None  # one process group serves all
+    distributed.stop = lambda: None  # one process group serves all
     for name in names:
         evaluation.evaluate(name, load_params().evaluate)
     stop()

@@ -16,7 +16,7 @@ from losh.data.clips.dataset import ClipDataset, ClipRequest, LoadedClip, readab
 from losh.data.clips.samples import Sample, build_samples, group_samples, read_expressions
 from losh.errors import UserError
 from losh.inference.cached_features import open_features
-from losh.inference.options import UncachedSize
+from losh.inference.uncached_size import UncachedSize
 from losh.train.building import clips_maker, read_samples
 from losh.train.inputs import folds_text, footage_of
 

@@ -34,8 +34,9 @@ from losh.inference.factory import network_segmenter
 from losh.inference.finished_parts import FinishedParts
 from losh.inference.job import Job, ModelFile
 from losh.inference.network import NetworkSegmenter
-from losh.inference.options import Options, UncachedSize
+from losh.inference.options import Options
 from losh.inference.predictor import Predictor
+from losh.inference.uncached_size import UncachedSize
 from losh.train.clip_training import validate
 
 

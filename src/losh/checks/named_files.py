@@ -5,10 +5,10 @@ from pathlib import Path
 
 from losh.checks.dvc_add import way_to_restore
 from losh.checks.models import NamedFile, checks_of, is_path
+from losh.core.given_files import files_digest
 from losh.core.params import Params
 from losh.core.params.flow import is_checkpoint_name
 from losh.core.recipes import recipe_files
-from losh.core.reuse.digests import files_digest
 from losh.core.runtime.files import exists, is_dir, is_file, resolve_in_repo
 from losh.core.runtime.hashes import content_digest
 from losh.errors import UserError

@@ -10,10 +10,10 @@ from typing import Any
 
 import pandas as pd
 
+from losh.core.given_files import files_digest
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams, Params, ZeroShotParams
 from losh.core.reuse.cache_key import Edited, StartingCode, say_reused
-from losh.core.reuse.digests import files_digest
 from losh.core.runtime.files import is_file
 from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.hub import model_file

@@ -3,7 +3,7 @@
 import numpy as np
 from PIL import Image
 
-from losh.data.download.folder_media import NOISE, has_soft_edges
+from losh.core.media.soft_edges import NOISE, has_soft_edges
 from losh.errors import UserError
 
 COLOUR = 2**40

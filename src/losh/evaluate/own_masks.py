@@ -13,9 +13,9 @@ from losh.core.media.decoding import natural
 from losh.core.media.images import VOID
 from losh.core.media.masks import Rle, area, encode_mask, encode_runs, mask_iou, union
 from losh.core.media.patches import encode_labels
+from losh.core.media.soft_edges import SOFT
 from losh.core.media.stores import Annotation, FrameStore
 from losh.data.datasets.folder import object_name
-from losh.data.download.folder_media import SOFT
 from losh.errors import UserError, some_of
 from losh.evaluate.mask_files import Closed, MaskFiles
 from losh.evaluate.mask_folders import Key, expression_key, members_of, objects_of

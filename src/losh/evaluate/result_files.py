@@ -32,7 +32,7 @@ from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.evaluate.metric_names import column_of
 from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, Result
 from losh.evaluate.subset import subset_marks
-from losh.inference.options import UncachedSize
+from losh.inference.uncached_size import UncachedSize
 
 
 def scores_of(setup: DatasetSetup, result: Result) -> dict[str, Any]:

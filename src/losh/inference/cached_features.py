@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from losh.core.media.resizing import InputSize
-from losh.inference.options import UncachedSize
+from losh.inference.uncached_size import UncachedSize
 from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.losh.frozen_text import FrozenText
 from losh.networks.losh.losh import LoSh

@@ -127,7 +127,7 @@ class Job:
 
         path = self.model.path
         loaded = make_segmenter(path, self.device or pick_device(), self.options)
-        if str(path) not in MODELS and content_digest(path) != self.model.digest:
+        if ModelFile.of(path).digest != self.model.digest:
             raise UserError(f"{path} was replaced meanwhile", "Run the command again")
         if self.code:
             self.code.require_same(self.key)

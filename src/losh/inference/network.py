@@ -6,8 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from losh.data.clips.samples import Sample
-from losh.inference.options import Rule
-from losh.inference.predictor import Predictor
+from losh.inference.predictor import Predictor, Rule
 from losh.inference.segmenter import Predictions, SamplePrediction, SampleSet, Segmenter
 from losh.inference.tracker import WholeVideoTracker
 from losh.networks.losh.header import CHOOSES_FOR, TEXT_CONFIG

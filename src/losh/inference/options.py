@@ -3,21 +3,17 @@
 from collections.abc import Callable
 from dataclasses import dataclass, fields
 from pathlib import Path
-from typing import Any, Literal, Self
+from typing import TYPE_CHECKING, Any, Literal, Self
 
 from losh.bases.released.sizes import published_sides
 from losh.core.media.resizing import InputSize
 from losh.core.params import EvaluateParams, ZeroShotParams
 from losh.core.params.zero_shot import ChoiceRule
 from losh.core.runtime.layout import SCRATCH
+from losh.inference.uncached_size import UncachedSize
 
-Rule = Literal["long", "product", "intersection", "mean"]
-"""How the probabilities of the two streams become one. `long`: the long stream alone (released
-behaviour). Ours: `product`; `intersection`, the smaller one; `mean`."""
-
-
-class UncachedSize(InputSize):
-    """Another input size than the training's: no frames' features are cached for it."""
+if TYPE_CHECKING:  # it imports torch
+    from losh.inference.predictor import Rule
 
 
 @dataclass(frozen=True)

@@ -9,6 +9,7 @@ from contextlib import closing, nullcontext
 from dataclasses import dataclass, replace
 from itertools import chain
 from pathlib import Path
+from typing import Literal
 
 import numpy as np
 import torch
@@ -21,7 +22,6 @@ from losh.data.clips.samples import Sample, group_samples
 from losh.errors import UserError, is_out_of_memory
 from losh.inference.cached_features import open_features
 from losh.inference.finite import require_finite
-from losh.inference.options import Rule
 from losh.inference.text_cache import TextCache
 from losh.networks.losh.contract import MaskRule
 from losh.networks.losh.losh import LoSh
@@ -32,6 +32,10 @@ from losh.networks.losh.structures import (
     LoShOutput,
     VideoFeats,
 )
+
+Rule = Literal["long", "product", "intersection", "mean"]
+"""How the probabilities of the two streams become one. `long`: the long stream alone (released
+behaviour). Ours: `product`; `intersection`, the smaller one; `mean`."""
 
 
 @dataclass(frozen=True)

@@ -10,9 +10,9 @@ from typing import Any
 import torch
 from safetensors.torch import save_file
 
+from losh.core.given_files import files_digest
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
-from losh.core.reuse.digests import files_digest
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.files import atomic_write, link, write_json
 from losh.core.runtime.hashes import sha256_of

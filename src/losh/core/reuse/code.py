@@ -20,6 +20,7 @@ from losh.core.reuse.ast_digest import code_digest, summary_of
 from losh.core.runtime.files import project_folder
 from losh.core.runtime.layout import PACKAGE, SOURCE
 from losh.core.runtime.plugin import MANIFEST, TOOL_FOLDER, plugin
+from losh.core.runtime.unrecorded import unrecorded
 
 _SCHEMA = ("core/configuration.py", "core/params/__init__.py", "core/params/section.py")
 """They gather all sections. The data stages get only checked values from them, and must not depend
@@ -205,6 +206,7 @@ def _modules_of(annotation: Any) -> set[str]:
     return {os.path.abspath(inspect.getfile(kind)) for kind in classes}
 
 
+@unrecorded()  # the folders that it lists are no input of the stage
 def prediction_code(base_names: Collection[str]) -> set[str]:
     """Return the package's code that turns models of these bases into masks, as `in_package`."""
     imports = Imports().follow([PACKAGE / "__init__.py", PACKAGE / PREDICT])

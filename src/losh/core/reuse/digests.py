@@ -13,7 +13,6 @@ from losh.core.reuse.items import keep_note, read_item
 from losh.core.runtime.files import LITTER, project_folder, resolve_in_repo
 from losh.core.runtime.hashes import fingerprint, sha256_of
 from losh.core.runtime.layout import SCRATCH
-from losh.core.runtime.manifests import manifest_of
 
 SETTLED = 2 * 10**9
 """Nanoseconds after a change in which another one may leave a file's times as they are."""
@@ -93,17 +92,6 @@ def remembered(root: Path, scratch: Path = SCRATCH, trusts_links: bool = True) -
             ours = f"{Path.cwd()}/"  # what other copies left is gone with them
             known = {n: d for n, d in digests.known.items() if COPIES not in n.removeprefix(ours)}
             keep_note(file, known)
-
-
-def files_digest(path: Path, scratch: Path = SCRATCH) -> str:
-    """Digest a file or a folder, such as one of masks; it reads only what may have changed."""
-    files = files_below(path, ["."])
-    folders = {os.path.dirname(name) for name, _ in files}
-    folders = (folders | {*map(os.path.dirname, folders)}) - {"", "."}
-    # Manifests are hidden, but say which sentences the masks are of.
-    manifests = [(f"{name}/", manifest_of(path / name)) for name in sorted(folders)]
-    with remembered(path, scratch, trusts_links=False) as digests:
-        return digests.of([*files, *manifests])
 
 
 def files_below(root: Path, names: Iterable[str]) -> list[tuple[str, str]]:

@@ -15,6 +15,7 @@ from losh.core.media.decoding import decode_video, in_frame_order, natural
 from losh.core.media.images import VOID, decode_image
 from losh.core.media.masks import area, checked_code
 from losh.core.media.pictures import frame_count, is_raw, read_labels
+from losh.core.media.soft_edges import SOFT, has_greys, is_inner
 from losh.core.media.tiffs import TIFFS
 from losh.core.runtime.files import HIDDEN, LITTER, is_dir, is_file
 from losh.core.runtime.limits import excerpt
@@ -35,10 +36,6 @@ IMAGES = (".jpg", ".jpeg", ".png")
 _OTHER_PICTURES = (*TIFFS, ".bmp", ".webp", ".jfif", ".heic", ".avif", ".gif", ".jp2", ".ppm")
 SHOWN = 5
 """Faults of one video's masks that are listed: a wrong size is wrong in every frame."""
-SOFT = 64
-"""Values above which 255 is one of many objects, or the white of a mask with soft edges (ours)."""
-NOISE = 32
-"""Grey levels by which JPEG moves black and white (ours)."""
 
 
 @dataclass(frozen=True, order=True)
@@ -253,13 +250,13 @@ def _inspect_labels(root: Path, name: str, inspected: Inspected) -> Iterator[Fau
         files = dict.fromkeys(numbers.tolist(), file) | files
         is_deep |= labels.itemsize > 1
         if {*numbers.tolist()} - solid:
-            solid |= {*np.unique(labels[_is_inner(labels)]).tolist()}
+            solid |= {*np.unique(labels[is_inner(labels)]).tolist()}
         now = _Numbered(frame, labels, numbers, areas)
         if last and not inspected.jump and _is_renumbered(last, now):
             inspected.jump = f"{file}, frame {frame}" if inspected.is_stack else file
         last = now
     values = {*files}
-    soft = not is_deep and _has_greys(values, solid)
+    soft = not is_deep and has_greys(values, solid)
     if soft:
         what = "has greys between black and white: make every pixel 0 or 255"
         yield Fault(files[max(values)] if inspected.is_stack else f"{MASKS}/{name}", 0, what)
@@ -274,14 +271,6 @@ def _inspect_labels(root: Path, name: str, inspected: Inspected) -> Iterator[Fau
     inspected.void = files[min(void)] if void else ""
     inspected.objects = [*map(object_name, sorted(values - {0} - void))]
     inspected.thin = [name for name in inspected.objects if int(name) not in solid]
-
-
-def _is_inner(labels: np.ndarray) -> np.ndarray:
-    """Return where a pixel's eight neighbours have its value."""
-    wide = np.pad(labels, 1, "edge")
-    row = (wide[:, :-2] == wide[:, 1:-1]) & (wide[:, 2:] == wide[:, 1:-1])
-    column = (wide[:-2, 1:-1] == labels) & (wide[2:, 1:-1] == labels)
-    return row[:-2] & row[1:-1] & row[2:] & column
 
 
 class _Numbered(NamedTuple):
@@ -302,25 +291,6 @@ def _is_renumbered(a: _Numbered, b: _Numbered) -> bool:
     stays = 2 * shared > np.maximum(a.areas[i], b.areas[j])
     jumps = np.count_nonzero(stays & (a.numbers[i] != b.numbers[j]))
     return bool(jumps >= (2 if abs(a.frame - b.frame) == 1 else max(3, len(b.numbers) // 2)))
-
-
-def has_soft_edges(labels: np.ndarray) -> bool:
-    """Say whether one label image is a black and white mask with greys; see `_has_greys`."""
-    values, solid = ({*np.unique(some).tolist()} for some in (labels, labels[_is_inner(labels)]))
-    return labels.itemsize == 1 and _has_greys(values, solid)
-
-
-def _has_greys(values: set[int], solid: set[int]) -> bool:
-    """Say whether masks were black and white before they were compressed, scaled or blurred.
-
-    Most of their other values are then specks and lines; those of objects are `solid` somewhere.
-    """
-    others = values - {0, VOID}
-    thin = others - solid
-    has_white = any(VOID - NOISE < value <= VOID for value in values)
-    if not (thin and has_white) or 2 * len(thin) < len(others):
-        return False
-    return len(thin) > 2 or max(thin) > NOISE  # else tiny objects beside unscored pixels
 
 
 def _inspect_runs(root: Path, file: str, inspected: Inspected) -> Iterator[Fault]:

@@ -12,12 +12,12 @@ from pkgutil import resolve_name
 from typing import Any
 
 from losh.core.configuration import check_params, load_params
+from losh.core.given_files import files_digest
 from losh.core.params import DatasetParams, FolderParams, FramesParams, Params, ShortTextParams
 from losh.core.recipes import recipe_values
 from losh.core.reuse.ast_digest import code_digest
 from losh.core.reuse.cache_key import cache_key, may_reuse
 from losh.core.reuse.code import imported_code
-from losh.core.reuse.digests import files_digest
 from losh.core.reuse.dvc_files import project_params
 from losh.core.reuse.items import read_item, write_item
 from losh.core.runtime.files import exists, write_json

@@ -5,10 +5,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from losh.bases.released.sizes import is_as_released, sides_on
+from losh.core.given_files import files_digest
 from losh.core.params import Params
 from losh.core.params.start import Start, is_released
 from losh.core.params.zero_shot_models import MODELS
-from losh.core.reuse.digests import files_digest
 from losh.core.runtime.files import is_dir, is_file, resolve_in_repo
 from losh.core.runtime.git import git
 from losh.core.runtime.hashes import fingerprint

@@ -12,9 +12,9 @@ from losh.core.media.images import open_image
 from losh.core.media.masks import decode
 from losh.core.media.patches import encode_labels
 from losh.core.media.pictures import PICTURES, frame_count, picture_size, read_labels
+from losh.core.media.soft_edges import has_soft_edges
 from losh.core.media.tiffs import TIFFS
 from losh.core.runtime.manifests import EDITED, why_kept
-from losh.data.download.folder_media import has_soft_edges
 from losh.errors import UserError
 from losh.video_tool.exports.export import Export, Frame, Shape
 from losh.video_tool.predict.marks import MARK, is_marked
