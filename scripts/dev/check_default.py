@@ -31,7 +31,7 @@ WITHOUT_LOSH = (
 )
 """Cross-attention and the intersection loss go with the short stream."""
 LOWEST = 0.68
-"""Of mean IoU: above the best trivial baseline's 0.663."""
+"""Of mean IoU: above the best trivial baseline's 0.637."""
 LEAST_GAIN = 0.10
 """In mean IoU, over the control. Its score in `RECORDED` plus this lies above `LOWEST`."""
 LEAST_OF_EXAMPLES = 0.75
