@@ -48,11 +48,11 @@ def compare(everything: bool = False) -> None:
     """
     experiments = _without_repeated_workspace(read_experiments(everything))
     print(_experiment_table(experiments, shutil.get_terminal_size((120, 24)).columns))
-    if parts := {name for one in experiments for name in _unnamed_splits(one)}:
-        print(f"scored on {'; '.join(sorted(parts))}")
     if differences := list(_differences(experiments)):
         head = ["experiment", "minus", "dataset", "difference", "paired 95 % interval"]
         print("\n" + tabulate(differences, head, disable_numparse=True))
+    if parts := {name for one in experiments for name in _unnamed_splits(one)}:
+        print(f"\nscored on {'; '.join(sorted(parts))}")
     for entry in experiments:
         notes = (_unlike(entry, part, experiments) for part in entry.scores)
         unlike = dict.fromkeys(line for lines in notes for line in lines.values())
