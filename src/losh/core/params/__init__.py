@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from pydantic import Field, SerializeAsAny, field_validator, model_validator
 
@@ -112,7 +112,7 @@ class Params(Section):
 
     @model_validator(mode="wrap")
     @classmethod
-    def _text_rate_suits_the_encoder(cls, values: Any, build: Callable[[Any], Params]) -> Params:
+    def _text_rate_suits_the_encoder(cls, values: Any, build: Callable[[Any], Self]) -> Self:
         match values:
             case {"model": {"text_encoder": name}, "train": {"text_encoder_learning_rate": None}}:
                 train = {**values["train"], TEXT_RATE: usual_text_rate(name)}
@@ -133,7 +133,7 @@ class Params(Section):
         return datasets
 
     @model_validator(mode="after")
-    def names_are_known(self) -> Params:
+    def names_are_known(self) -> Self:
         if not self.datasets:
             raise ValueError(
                 "datasets is empty. Name at least one, or start from a recipe (`losh recipe`)"
@@ -155,7 +155,7 @@ class Params(Section):
         return self
 
     @model_validator(mode="after")
-    def _clips_hold_the_neighbours(self) -> Params:
+    def _clips_hold_the_neighbours(self) -> Self:
         count, clips = self.flow.neighbours, self.train.augmentation
         if count == 1 or not self.flow_datasets:
             return self
@@ -176,7 +176,7 @@ class Params(Section):
         return self
 
     @model_validator(mode="after")
-    def _clips_can_be_paired(self) -> Params:
+    def _clips_can_be_paired(self) -> Self:
         if not (self.train.augmentation.pairs.probability and self.train.epochs):
             return self
         kinds = {self.datasets[name].kind for name in self.train.datasets}
@@ -189,7 +189,7 @@ class Params(Section):
         return self
 
     @model_validator(mode="after")
-    def weights_fit_the_backbone(self) -> Params:
+    def weights_fit_the_backbone(self) -> Self:
         name, checkpoint = self.model.backbone.name, self.model.backbone.checkpoint
         backbone = self.model.backbone
         is_aligned = backbone.is_frozen and backbone.aligned == self.model.text_encoder
@@ -223,7 +223,7 @@ class Params(Section):
         return self
 
     @model_validator(mode="after")
-    def sizes_fit_the_base(self) -> Params:
+    def sizes_fit_the_base(self) -> Self:
         base, pipeline = self.model.base, self.pipeline
         if self.model.blocks_inside > pipeline.encoder_layers:
             raise Conflict(
@@ -256,7 +256,7 @@ class Params(Section):
         return self
 
     @model_validator(mode="after")
-    def something_is_learnt(self) -> Params:
+    def something_is_learnt(self) -> Self:
         of_the_base = getattr(self.pipeline, "losses", None)
         weights = {
             key: value
@@ -272,7 +272,7 @@ class Params(Section):
         return self
 
     @model_validator(mode="after")
-    def levels_exist(self) -> Params:
+    def levels_exist(self) -> Self:
         levels = self.model.backbone.levels(self.pipeline)
         if self.model.has_own_base:  # only its built backbone can tell
             levels = max(*self.train.consistency.levels, self.train.backbone_frozen_stages) + 1

@@ -2,7 +2,7 @@
 
 import pkgutil
 import re
-from typing import Annotated, Literal
+from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator
 
@@ -55,13 +55,13 @@ class MovingShapesParams(Section):
     """Whether sentences name motions."""
 
     @model_validator(mode="after")
-    def colours_differ(self) -> MovingShapesParams:
+    def colours_differ(self) -> Self:
         if self.colours is not None and not 2 <= len(self.colours) == len(set(self.colours)):
             raise ValueError("a clip needs two different colours. List two or more, each once")
         return self
 
     @model_validator(mode="after")
-    def shares_fit(self) -> MovingShapesParams:
+    def shares_fit(self) -> Self:
         if self.ambiguous + self.misleading > 1:
             raise Conflict(
                 f"ambiguous and misleading are shares of the same sentences, and add up to "
@@ -99,13 +99,13 @@ class PublishedParams(Section):
     and is scored on its true boxes."""
 
     @model_validator(mode="after")
-    def only_refcoco_has_boxes(self) -> PublishedParams:
+    def only_refcoco_has_boxes(self) -> Self:
         if self.without_picture == "boxes" and not self.kind.startswith("refcoco"):
             raise ValueError("without_picture is for the kinds refcoco, refcoco_plus and refcocog")
         return self
 
     @model_validator(mode="after")
-    def only_jhmdb_has_a_sample_list(self) -> PublishedParams:
+    def only_jhmdb_has_a_sample_list(self) -> Self:
         for key in ("require_sample_list", "split", "train_frames"):
             is_set = getattr(self, key) != type(self).model_fields[key].default
             if is_set and self.kind != "jhmdb_sentences":

@@ -1,6 +1,7 @@
 """The section flow."""
 
 from pathlib import Path
+from typing import Self
 
 from pydantic import Field, model_validator
 
@@ -49,7 +50,7 @@ class FlowParams(Section):
         return self.model not in WITHOUT_WEIGHTS
 
     @model_validator(mode="after")
-    def the_model_has_the_checkpoint(self) -> FlowParams:
+    def the_model_has_the_checkpoint(self) -> Self:
         # Only ptlflow knows its other networks, and it takes seconds to import: `check` asks it.
         known = FLOW_CHECKPOINTS.get(self.model)
         if known and is_checkpoint_name(self.checkpoint) and self.checkpoint not in known:

@@ -1,7 +1,7 @@
 """The section model, and what the sections of base pipelines share."""
 
 from math import gcd, lcm, prod
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, ClassVar, Literal, Self
 
 from pydantic import Field, field_validator, model_validator
 
@@ -73,7 +73,7 @@ class BackboneParams(Section):
         return size
 
     @model_validator(mode="after")
-    def stages_agree(self) -> BackboneParams:
+    def stages_agree(self) -> Self:
         if self.name != "video_swin":
             return self
         if len(self.depths) != len(self.num_heads):
@@ -198,7 +198,7 @@ class PipelineParams(Section):
         return 1
 
     @model_validator(mode="after")
-    def heads_fit(self) -> PipelineParams:
+    def heads_fit(self) -> Self:
         if self.d_model % self.num_heads:
             raise Conflict(
                 "d_model must be a multiple of num_heads",

@@ -1,6 +1,6 @@
 """The section train."""
 
-from typing import Annotated, Literal
+from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator
 
@@ -112,7 +112,7 @@ class CropParams(Section):
     """Largest long side in px after the crop; null: train.augmentation.long_side."""
 
     @model_validator(mode="after")
-    def crops_fit(self) -> CropParams:
+    def crops_fit(self) -> Self:
         if self.sides[0] > self.sides[1]:
             raise Conflict(
                 f"sides is the smallest and the largest side, not {self.sides}",
@@ -171,7 +171,7 @@ class AugmentationParams(Section):
     """JHMDB-Sentences: two clips side by side, so that the sentence decides (ours)."""
 
     @model_validator(mode="after")
-    def _pairs_share_their_annotated_frame(self) -> AugmentationParams:
+    def _pairs_share_their_annotated_frame(self) -> Self:
         if self.pairs.probability and (self.clips != "windows" or self.reverse):
             raise Conflict(
                 "pairs joins clips frame by frame. Set clips to windows and reverse to 0",
@@ -181,7 +181,7 @@ class AugmentationParams(Section):
         return self
 
     @model_validator(mode="after")
-    def sides_agree(self) -> AugmentationParams:
+    def sides_agree(self) -> Self:
         crop = self.crop
         for name, limit, sides in (
             ("long_side", self.long_side, self.short_sides),
@@ -300,7 +300,7 @@ class TrainParams(Section):
     """How the consistency loss is computed (our choices)."""
 
     @model_validator(mode="after")
-    def parts_agree(self) -> TrainParams:
+    def parts_agree(self) -> Self:
         if self.long_side < self.short_side:
             raise Conflict(
                 "long_side must be at least short_side",
