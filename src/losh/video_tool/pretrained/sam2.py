@@ -19,9 +19,9 @@ from losh.core.media.masks import Box, Rle, Window, box_of, decode, encode, mask
 from losh.core.media.videos import Size
 from losh.core.params import ZeroShotParams
 from losh.networks.pretrained.computing import autocast, is_best, precision_of
+from losh.networks.pretrained.hiera import trim_encoder
 from losh.networks.pretrained.weights import find_weights, set_existing
 from losh.networks.products import with_fast_products
-from losh.video_tool.pretrained.hiera import trim_encoder
 from losh.video_tool.pretrained.prompts import Outline, Prompt
 from losh.video_tool.pretrained.token_pruning import pruned_attention
 

@@ -1,0 +1,78 @@
+"""SAM 2's image encoder, Hiera, without the work whose results nothing reads."""
+
+from functools import cache
+from typing import Any
+
+import torch.nn.functional as F
+from torch import Tensor, nn
+
+from losh.networks.pretrained.weights import set_existing
+from losh.networks.products import attention
+
+
+def trim_encoder(encoder: Any, side: int) -> None:
+    """Make transformers' `Sam2VisionModel` faster, for inference at one input side in px.
+
+    Its features stay the same. Of its position encodings, only that of stride 16 keeps its size.
+    """
+    hiera = encoder.backbone
+    trim_attention(hiera)
+    set_existing(hiera, _get_pos_embed=cache(hiera._get_pos_embed))
+
+    def only_at_stride_16(_: nn.Module, given: tuple[Any, ...]) -> tuple[Any, ...]:
+        shape, *rest = given
+        return given if shape[-1] == side // 16 else ((*shape[:2], 1, 1), *rest)
+
+    encoder.neck.position_encoding.register_forward_pre_hook(only_at_stride_16)
+
+
+def trim_attention(hiera: Any, pads_late: bool = False) -> None:
+    """Give the blocks of transformers' `Sam2HieraDetModel` a faster attention; weights stay.
+
+    Args:
+        pads_late: pad a map to whole windows only between the projections, see `_WindowAttention`.
+    """
+    for block in hiera.blocks:
+        if pads_late and block.window_size and not block.query_stride:
+            set_existing(block, attn=_WindowAttention(block.attn, block.window_size), window_size=0)
+        else:
+            set_existing(block, attn=_Attention(block.attn))
+
+
+class _Attention(nn.Module):
+    """Hiera's attention with pooled queries. That of transformers also computes unused weights."""
+
+    def __init__(self, usual: Any) -> None:
+        super().__init__()
+        self.qkv, self.proj = usual.qkv, usual.proj
+        self.heads, self.stride = usual.num_attention_heads, usual.query_stride
+
+    def forward(self, hidden_states: Tensor, **_: Any) -> Tensor:
+        """[B, H, W, C] -> [B, H / stride, W / stride, D]."""
+        return self.proj(self._attend(self.qkv(hidden_states)))
+
+    def _attend(self, qkv: Tensor) -> Tensor:
+        q, k, v = qkv.chunk(3, -1)
+        if self.stride:
+            q = F.max_pool2d(q.contiguous().movedim(-1, 1), self.stride).movedim(1, -1)
+        heads = (x.flatten(1, 2).unflatten(2, (self.heads, -1)).transpose(1, 2) for x in (q, k, v))
+        return attention(*heads).transpose(1, 2).reshape(q.shape)
+
+
+class _WindowAttention(_Attention):
+    """Cuts the windows itself. A padded cell's query, key and value are just the bias."""
+
+    def __init__(self, usual: Any, window: int) -> None:
+        super().__init__(usual)
+        self.window = window
+
+    def _attend(self, qkv: Tensor) -> Tensor:
+        n, (count, height, width, _) = self.window, qkv.shape
+        rows, columns = -(-height // n), -(-width // n)
+        if height % n or width % n:
+            whole = self.qkv.bias.to(qkv.dtype).repeat(count, rows * n, columns * n, 1)
+            whole[:, :height, :width] = qkv
+            qkv = whole
+        windows = qkv.view(count, rows, n, columns, n, -1).transpose(2, 3).flatten(0, 2)
+        read = super()._attend(windows).view(count, rows, columns, n, n, -1).transpose(2, 3)
+        return read.flatten(3, 4).flatten(1, 2)[:, :height, :width]
