@@ -59,13 +59,14 @@ def require_scoring(params: Params) -> None:
 
 def require_training_data(params: Params) -> None:
     """Refuse datasets that cannot give what the training draws."""
-    is_sparse = params.train.augmentation.clips == "sparse" and not params.pipeline.is_dense
+    clips = params.train.augmentation.clips
+    is_sparse = clips != "windows" and not params.pipeline.is_dense
     for name in params.train.datasets if params.train.epochs else ():
         dataset = params.datasets[name]
         if is_sparse and params.frames.keep != "all" and _has_windows(name, params):
             raise UserError(
-                "params.yaml: train.augmentation.clips is sparse, but frames.keep stores only the "
-                f"frames of {name} that are near an annotation",
+                f"params.yaml: train.augmentation.clips is {clips}, but frames.keep stores only "
+                f"the frames of {name} that are near an annotation",
                 "Set frames.keep to all",
                 {"frames.keep": "all"},
                 {"train.augmentation.clips": "windows"},

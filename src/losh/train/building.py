@@ -44,7 +44,7 @@ def read_samples(params: Params, root: Path) -> TrainingSamples:
     every, left_out = load_train_samples(names, root, dense=is_dense)
     held_out = [without_copies(s) for s in load_validation(params, every, root)]
     drawn = every
-    if params.train.augmentation.clips == "sparse" and not is_dense:
+    if params.train.augmentation.clips != "windows" and not is_dense:
         drawn, left_out = load_train_samples(names, root, sparse=True)
     trained = without_held_out(drawn, {(s.dataset, s.video) for s in held_out})
     if params.train.losses.ambiguous_short == "skip":

@@ -124,7 +124,7 @@ def _obstacle(run: Run, other: Run, done: int, new: TrainParams, steps: int) -> 
     if old.epochs != new.epochs:
         if is_at_end:
             return f"that training has already reached the end of epoch {new.epochs}"
-        if new.schedule != "milestones":
+        if new.schedule == "cosine":
             return f"under train.schedule {new.schedule} every rate depends on train.epochs"
         if unsaved := _progress(other).get("unsaved"):
             return f"its checkpoint lacks {few_of(unsaved)}, which changed during that training"

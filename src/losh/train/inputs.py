@@ -64,8 +64,8 @@ def load_train_samples(
         for video, row in store.videos.items() if sparse else ():
             if row["split"] == "train" and len(row["stored"]) < row["usable_frames"]:
                 raise UserError(
-                    f"train.augmentation.clips is sparse, but {name} has only the frames of "
-                    f"windows for video {video!r}",
+                    f"train.augmentation.clips draws from whole videos, but {name} has only the "
+                    f"frames of windows for video {video!r}",
                     "Set frames.keep to all, or train.augmentation.clips to windows",
                 )
         samples += new

@@ -33,6 +33,7 @@ from losh.data.clips.batches import GlobalBatches, load_batches
 from losh.data.clips.dataset import ClipRequest, readable
 from losh.errors import UserError, first_line, is_out_of_memory
 from losh.networks.backbones.weights import few_of
+from losh.networks.losh.batch_norm import SharedBatchNorm, shared_statistics
 from losh.train.clip_training import ClipTraining
 from losh.train.criterion import Counts
 from losh.train.micro_batch import MicroBatching
@@ -247,10 +248,14 @@ class Trainer:
             UserError: no micro-batch fits, or no parameter is reached.
         """
         self.model.train()
+        norms = (one for one in self.model.modules() if isinstance(one, SharedBatchNorm))
+        statistics = [(x, x.clone()) for norm in norms for x in norm.buffers()]
         if self.micro_batching:
             self.micro_batching.choose(self._attempt)
         else:
             self._attempt(readable([self.dataset[ClipRequest(0, (self.params.seed, 0, 0))]]))
+        for buffer, before in statistics:  # how many passes it takes depends on the machine
+            buffer.copy_(before)
         if self._unreached and self.processes.is_main:
             shown = ", ".join(self._unreached[:8]) + (", ..." if len(self._unreached) > 8 else "")
             print(f"train: no loss trains {shown}")
@@ -459,11 +464,13 @@ class Trainer:
         )
         parts = self.task.parts(loaded, self.device)
         counts = self._global_counts(parts)
+        over_processes = self.processes.sum if self._shares_statistics(len(parts)) else None
         totals: dict[str, Tensor] = {}
         for i, batch in enumerate(parts):
             if isinstance(self.wrapped, DistributedDataParallel):  # it sums gradients once a step
                 self.wrapped.require_backward_grad_sync = i == len(parts) - 1
-            losses = self._forward(batch, counts)
+            with shared_statistics(over_processes):
+                losses = self._forward(batch, counts)
             # DDP averages over processes, and the global loss is the sum of their shares.
             self.scaler.scale(losses["total"] * self.processes.world).backward()
             for name, value in losses.items():
@@ -478,6 +485,11 @@ class Trainer:
         where = f"epoch {self.progress.epoch + 1}, step {self.progress.step + 1}; "
         where += self.task.describe(loaded)
         return names, read_later(torch.cat([values, overflowed[None], norm[None]])), where
+
+    def _shares_statistics(self, passes: int) -> bool:
+        """Whether the processes have batch norms to share, and equally many passes in this step."""
+        shares = self.processes.world > 1 and SharedBatchNorm in map(type, self.model.modules())
+        return shares and len({*self.processes.gather(passes)}) == 1
 
     def _read_losses(self) -> str:
         """Add the losses of the last step to the epoch's sums; return what the bar shows.
@@ -549,7 +561,7 @@ def warmup_steps(steps: int, params: TrainParams) -> int:
 def rate_factor(step: int, epoch: int, steps: int, params: TrainParams) -> float:
     """Return the factor of all rates: a linear warm-up times the fall that `schedule` names.
 
-    `milestones` multiplies by `gamma` at each milestone; `cosine` (ours, after arXiv 1608.03983
+    `milestones` and `steps` multiply by `gamma` at each one; `cosine` (ours, after arXiv 1608.03983
     without restarts) falls from 1 at the first step to 0 after the last. The released code gives
     the epoch's loss to its scheduler on all datasets but A2D; ours depends on step and epoch alone.
 
@@ -562,7 +574,8 @@ def rate_factor(step: int, epoch: int, steps: int, params: TrainParams) -> float
     warmup = min(1.0, (step + 1) / max(1, warmup_steps(steps, params)))
     if params.schedule == "cosine":
         return warmup * (1 + math.cos(math.pi * step / steps)) / 2
-    return warmup * params.gamma ** sum(epoch >= milestone for milestone in params.milestones)
+    done = step if params.schedule == "steps" else epoch
+    return warmup * params.gamma ** sum(done >= milestone for milestone in params.milestones)
 
 
 def load_state(path: Path) -> dict[str, Any]:

@@ -142,9 +142,10 @@ class PairingParams(Section):
 class AugmentationParams(Section):
     """What training changes in a clip besides `flip`; all off unless switched on."""
 
-    clips: Literal["windows", "sparse"] = "windows"
-    """windows (consecutive frames) or sparse (an anchor, two neighbours, distant ones). Published:
-    sparse"""
+    clips: Literal["windows", "sparse", "local"] = "windows"
+    """windows (consecutive frames), sparse (an anchor, two neighbours, distant ones) or local.
+    local draws from the window before an anchor and the one after it (SAMWISE). Published: sparse
+    """
     reach: int = Field(default=3, ge=1, le=64)
     """Largest distance in frames from that anchor to its neighbours. The consistency loss needs 1
     (ours). Published: 3"""
@@ -265,8 +266,9 @@ class TrainParams(Section):
     warmup_steps: int = Field(ge=0)
     """Steps in which the learning rates rise from 0 (ours). If that exceeds half of the training, a
     quarter of the training is used. Published: 0"""
-    schedule: Literal["milestones", "cosine"]
-    """Decay of the learning rates: milestones, or cosine (ours). Published: milestones"""
+    schedule: Literal["milestones", "steps", "cosine"]
+    """Decay of the learning rates: milestones, steps or cosine (ours). With steps, the milestones
+    count steps (SAMWISE). Published: milestones"""
     milestones: list[Epochs]
     """Epochs after which the rates are multiplied by gamma."""
     gamma: float = Field(gt=0, le=1)

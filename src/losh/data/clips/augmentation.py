@@ -141,7 +141,7 @@ class AugmentedClips(ClipDataset):
         if params.colour.is_on:
             transform = replace(transform, colour=params.colour, seed=(*seed, RandomStream.COLOUR))
         with_boxes = params.boxes == "transformed" and not group[0].dense
-        drops_invisible = transform.crop is not None or params.clips == "sparse" or with_boxes
+        drops_invisible = transform.crop is not None or params.clips != "windows" or with_boxes
         return self._load(group, frames, targets, transform, drops_invisible, with_boxes)
 
     def _draw_window(
@@ -150,10 +150,13 @@ class AugmentedClips(ClipDataset):
         """Draw the frames of a clip, and the positions of the annotated ones."""
         window, annotated = sample.window, sample.annotated
         length = len(window)
-        if self.params.clips == "sparse":
-            row = self.frames[sample.dataset].videos[sample.video]
+        if self.params.clips != "windows":
+            count = self.frames[sample.dataset].videos[sample.video]["usable_frames"]
             anchor = window[annotated[0]]
-            drawn = sparse_window(anchor, row["usable_frames"], length, self.params.reach, rng)
+            if self.params.clips == "sparse":
+                drawn = sparse_window(anchor, count, length, self.params.reach, rng)
+            else:
+                drawn = local_window(anchor, count, length, rng, len(annotated) == 1)
             window = tuple(drawn)
             if len(annotated) == 1:  # the anchor alone; else all are
                 annotated = (window.index(anchor),)
@@ -290,6 +293,29 @@ def sparse_window(
         again = rng.choice(num_frames, count - num_frames, replace=count > 2 * num_frames)
         far = [*range(num_frames), *again.tolist()]
     return sorted(near + far)
+
+
+def local_window(
+    anchor: int, num_frames: int, length: int, rng: np.random.Generator, with_anchor: bool = False
+) -> list[int]:
+    """Draw the frames of a local clip, as published (SAMWISE on Refer-YouTube-VOS), ascending.
+
+    Half are drawn from the `length` frames before the anchor, and half from as many that begin with
+    it. What the video's ends leave open is filled by the anchor, then by other frames within twice
+    that distance, and then by any.
+
+    Args:
+        with_anchor: always take the anchor, where it is the only frame with a mask (ours).
+    """
+    before, after = np.r_[max(0, anchor - length) : anchor], np.r_[anchor : anchor + length]
+    drawn = rng.choice(before, min(anchor, length // 2), replace=False).tolist()
+    count = min(num_frames - anchor - 1, length // 2)
+    drawn += rng.choice(after[after < num_frames], count, replace=False).tolist()
+    if anchor not in drawn and (with_anchor or len(drawn) < length):
+        drawn = [*drawn[: length - 1], anchor]
+    near = np.r_[max(0, anchor - 2 * length) : min(num_frames, anchor + 2 * length)]
+    drawn += rng.permutation(np.setdiff1d(near, drawn))[: length - len(drawn)].tolist()
+    return sorted(drawn + rng.integers(num_frames, size=length - len(drawn)).tolist())
 
 
 def pseudo_clip(

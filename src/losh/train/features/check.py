@@ -77,7 +77,7 @@ def _uncacheable(params: Params) -> str | None:
         "train.augmentation.long_side": changes.long_side,
         "train.augmentation.crop.probability": changes.crop.probability,
         "train.augmentation.colour": changes.colour.is_on,
-        "train.augmentation.clips": changes.clips == "sparse",
+        "train.augmentation.clips": changes.clips != "windows",
         "frames.window above 1 on pictures": params.frames.window > 1
         and any(kind.startswith("refcoco") for kind in kinds),
     }
