@@ -105,6 +105,8 @@ def loaded_models(params: Params) -> Iterator[NamedModel]:
         yield NamedModel("model.text_encoder", params.model.text_encoder, "train")
         if params.model.backbone.checkpoint == "timm" and (name := _timm_name(params)):
             yield NamedModel("model.backbone.name", name, "train")
+        if params.pipeline.needs_sam2 and (name := params.model.backbone.checkpoint):
+            yield NamedModel("model.backbone.checkpoint", name, "train")
     for key, config in scored_files(params).items():
         yield from models_named_in(config, key, "evaluate")
 

@@ -8,6 +8,7 @@ from losh.checks.models import NamedFile, checks_of, is_path
 from losh.core.given_files import files_digest
 from losh.core.params import Params
 from losh.core.params.flow import is_checkpoint_name
+from losh.core.params.model import SAM2
 from losh.core.recipes import recipe_files
 from losh.core.runtime.files import exists, is_dir, is_file, resolve_in_repo
 from losh.core.runtime.hashes import content_digest
@@ -51,6 +52,12 @@ def named_files(params: Params) -> Iterator[NamedFile]:
             if frozen.is_folder and frozen.key != "model.text_encoder":
                 advice = "Give a hub name@commit, or the folder of a model"
                 yield NamedFile(frozen.key, frozen.folder, ("train", "evaluate"), advice, True)
+    elif params.model.backbone.name in SAM2:
+        name = params.model.backbone.checkpoint or ""
+        if name and (is_path(name) or is_dir(resolve_in_repo(Path(name)))) and params.train.epochs:
+            advice = "Give a hub name, or the folder of SAM 2 in the format of transformers"
+            key = "model.backbone.checkpoint"
+            yield NamedFile(key, resolve_in_repo(Path(name)), ("train",), advice, is_model=True)
     elif params.model.backbone.checkpoint not in (None, "embedded", "torchvision", "timm"):
         yield NamedFile(
             "model.backbone.checkpoint",

@@ -55,6 +55,7 @@ FLOW_BYTES = 0.8
 TOKENS = 16
 """Of an expression's distinct sentences together: long, short and mirrored."""
 BACKBONES = {"video_swin_t": 28, "video_swin_s": 50, "video_swin_b": 88, "resnet101": 43}
+BACKBONES |= {"sam2_t": 39, "sam2_b": 81, "sam2_l": 224}
 """Millions of weights; others count as ResNet-50's 24."""
 _ARCHIVES, _JHMDB_COPY = {"jhmdb_sentences": 4e9}, 216e6
 """Bytes. The official archive's size is extrapolated from clips that we encoded as PNGs."""
@@ -328,7 +329,9 @@ def _backbone_weights(params: Params) -> float:
     if backbone.name == "video_swin":
         stages = enumerate(backbone.depths)
         return sum(13 * depth * (backbone.embed_dim * 2**stage) ** 2 for stage, depth in stages)
-    last_stage = 15e6 if params.pipeline.backbone_stages == 3 else 0
+    last_stage = (
+        15e6 if params.pipeline.backbone_stages == 3 and not params.pipeline.needs_sam2 else 0
+    )
     return BACKBONES.get(backbone.name, 24) * 1e6 - last_stage
 
 

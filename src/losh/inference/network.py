@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from losh.data.clips.samples import Sample
+from losh.inference.memory_tracker import MemoryTracker
 from losh.inference.predictor import Predictor, Rule
 from losh.inference.segmenter import Predictions, SamplePrediction, SampleSet, Segmenter
 from losh.inference.tracker import WholeVideoTracker
@@ -22,7 +23,7 @@ class NetworkSegmenter(Segmenter):
     Attributes:
         config: the model file's configuration; empty for a network without a file.
         protocol: selects the base pipeline's mask rule.
-        chunk: frames of a whole video at once; None: all.
+        chunk: frames of a whole video at once; None: all. A base's own `chunk` comes first.
     """
 
     def __init__(
@@ -33,8 +34,10 @@ class NetworkSegmenter(Segmenter):
         chunk: int | None,
         features: FeatureStore | None = None,
     ) -> None:
+        own = predictor.model.base.chunk
+        chunk, self._remembers = own or chunk, (own or 1) > 1
         super().__init__(
-            WholeVideoTracker(predictor, protocol, chunk, features),
+            (MemoryTracker if own else WholeVideoTracker)(predictor, protocol, chunk, features),
             describe_training(config) if config else "",
             predictor.model.reads_short(predictor.rule),
         )
@@ -47,10 +50,18 @@ class NetworkSegmenter(Segmenter):
 
     def batches(self, wanted: SampleSet) -> list[list[Sample]]:
         """Return this process's samples, in the batches that are predicted together."""
+        if self._remembers:
+            return super().batches(wanted)
         return self._predictor_for(wanted).batches(wanted.samples)[wanted.share]
 
     def annotated_frames(self, wanted: SampleSet) -> Predictions:
-        """Predict the masks of all queries, as published; see `Predictor.windows`."""
+        """Predict the masks of all queries, as published; see `Predictor.windows`.
+
+        A base with a memory is tracked through the whole video, as a window would cut that off.
+        """
+        if self._remembers:
+            yield from super().annotated_frames(wanted)
+            return
         predictor = self._predictor_for(wanted)
         batches = predictor.windows(
             wanted.samples, wanted.root, False, wanted.skipped, wanted.share, wanted.halved

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Self
 
 from losh.bases.released.sizes import published_sides
-from losh.core.media.resizing import InputSize
+from losh.core.media.resizing import InputSize, TorchvisionSize
 from losh.core.params import EvaluateParams, ZeroShotParams
 from losh.core.params.zero_shot import ChoiceRule
 from losh.core.runtime.layout import SCRATCH
@@ -60,6 +60,8 @@ class Options:
         trained = InputSize.from_config(config | published)
         short = self.short_side or trained.short_side
         long = self.long_side or round(trained.long_side * short / trained.short_side)
+        if config.get("model", {}).get("base") == "samwise" and self.protocol != "refcoco":
+            return TorchvisionSize(short, long, trained.resize_filter)
         if (short, long) == (trained.short_side, trained.long_side):
             return trained
         return UncachedSize(short, long, trained.resize_filter)

@@ -81,14 +81,19 @@ class Predictor:
 
     @torch.no_grad()
     def run(
-        self, clips: Clips, long: list[str], short: list[str], video: VideoFeats | None = None
+        self,
+        clips: Clips,
+        long: list[str],
+        short: list[str],
+        video: VideoFeats | None = None,
+        past: dict[int, dict] | None = None,
     ) -> LoShOutput:
-        """Run one forward pass in evaluation mode; `video` as in `LoSh.forward`."""
+        """Run one forward pass in evaluation mode; `video` and `past` as in `LoSh.forward`."""
         self.model.eval()
         with self.autocast(clips.frames.device):
             texts = self.texts.inputs(long), self.texts.inputs(short)
             joint = self.rule != "long"
-            return self.model(clips, *texts, video, joint=joint, last_only=True)
+            return self.model(clips, *texts, video, joint=joint, last_only=True, past=past)
 
     def autocast(self, device: torch.device) -> torch.autocast:
         """Return the context of mixed precision."""

@@ -1,7 +1,7 @@
 """The tracker: one object per sentence through a whole video, in memory that does not grow.
 
-`WholeVideoTracker` implements `interface.Tracker` for LoSh's networks. Another model, such as one
-that carries a state from frame to frame, becomes a class with the same `start`.
+`WholeVideoTracker` implements `interface.Tracker` for LoSh's networks. Those that carry a state
+from chunk to chunk have a subclass, `MemoryTracker`.
 """
 
 from collections.abc import Callable, Generator, Iterator, Sequence

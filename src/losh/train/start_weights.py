@@ -28,6 +28,8 @@ from losh.networks.pretrained.weights import is_at_hand
 
 PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")
 """Parts that only one of model and file may have: parameters switch them on or off."""
+_SWITCHED = (*PARTS_OF_LOSH, "base.hsa", "base.correction_head", "base.backbone.object_score")
+"""With those that SAMWISE's pretraining lacks."""
 ADVICE = "Set the parameters of that file, or start from another"
 _EMBEDDED_TITLE = "the embedded SgMg without LoSh (recipe {})"
 _BACKBONE, _TEXT = "base.backbone", "base.text_encoder"
@@ -425,8 +427,8 @@ def _misfits(
     common = state.keys() & current.keys()
     fitting = {name for name in common if state[name].shape == current[name].shape}
     kinds = {
-        "new": {n for n in current.keys() - common if not _is_of(n, PARTS_OF_LOSH)},
-        "only in the file": {n for n in state.keys() - common if not _is_of(n, PARTS_OF_LOSH)},
+        "new": {n for n in current.keys() - common if not _is_of(n, _SWITCHED)},
+        "only in the file": {n for n in state.keys() - common if not _is_of(n, _SWITCHED)},
         "of another size": common - fitting,
     }
     return {

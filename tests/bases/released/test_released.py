@@ -126,7 +126,7 @@ def test_file_round_trip(made: tuple, tmp_path: Path, prefix: str, wrapped: bool
     export_checkpoint(tmp_path / "m.safetensors", tmp_path / "out.pth")
     content = torch.load(tmp_path / "out.pth", weights_only=True)
     assert content.keys() == {FORMATS[base].weights_key}
-    back = read_released(tmp_path / "out.pth")
+    back = read_released(tmp_path / "out.pth")[FORMATS[base].weights_key]
     assert back.keys() == state.keys() and all(torch.equal(back[k], state[k]) for k in state)
     again, config = load_model(tmp_path / "m.safetensors")
     long_side = FORMATS[base].input[2]

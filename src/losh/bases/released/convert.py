@@ -16,7 +16,8 @@ from typing import Any, cast
 import torch
 from torch import Tensor
 
-from losh.bases.released.formats import FORMATS, ReleasedFormat, Shapes
+from losh.bases.released.formats import FORMATS
+from losh.bases.released.reading import ReleasedFormat, Shapes, Weights
 from losh.bases.released.sizes import PUBLISHED_SIDES, SIDES, TRAINED_ON, sides_on
 from losh.core.params import Params
 from losh.core.params.start import Start
@@ -35,32 +36,28 @@ from losh.networks.losh.header import LEARNT, learnt_by, learnt_entry
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.text_encoder import encoder_config
 
-Weights = dict[str, Tensor]
-POSITION_IDS = "embeddings.position_ids"
 TABLE, INDEX = "relative_position_bias_table", "relative_position_index"
 _MTTR_TRAININGS = {"best_mAP": ("a2d", None), "best_loss": ("youtube_vos", 12)}
 """A key that MTTR's code saves -> the protocol of the training data, and the published window
 where there is only one."""
 
 
-def read_released(path: Path) -> dict[str, Tensor]:
-    """Return the weights of a released checkpoint file, on the CPU, with the released names.
+def read_released(path: Path) -> Any:
+    """Return the content of a released checkpoint file, on the CPU.
 
     Raises:
-        UserError: a missing file, or one that is not a checkpoint. Nothing but tensors, plain
-            values and options is unpickled.
+        UserError: a missing file, or one that holds no weights. Nothing but tensors, plain values
+            and options is unpickled.
     """
-    return extract_weights(_content_of(path), str(path))
-
-
-def _content_of(path: Path) -> Any:
     try:
-        return read_checkpoint(path)
+        content = read_checkpoint(path)
     except FileNotFoundError:
         raise UserError(f"{path} is missing") from None
     except UNREADABLE as error:
         what = f"{path} is not a checkpoint that can be read safely ({reason_of(error)})"
         raise UserError(what, CONVERSION) from None
+    extract_weights(content, str(path))
+    return content
 
 
 def extract_weights(content: Any, where: str = "the checkpoint") -> dict[str, Tensor]:
@@ -83,7 +80,8 @@ def import_released(
     Raises:
         UserError: weights that are missing, surplus or of another shape.
     """
-    state = read_released(source) if isinstance(source, Path) else extract_weights(source)
+    content = read_released(source) if isinstance(source, Path) else source
+    state = extract_weights(content)
     form = next((form for form in FORMATS.values() if form.mark in state), None)
     if form is None:
         marks = ", ".join(f"{form.mark} ({form.title})" for form in FORMATS.values())
@@ -91,19 +89,20 @@ def import_released(
             f"the checkpoint has no weight that tells its format: {marks}",
             f"Only files of the released codes are converted. {OWN_WEIGHTS}",
         )
-    state.pop(form.text + POSITION_IDS, None)
+    state = form.read(state, content.get("args"))
     _require_known_variant(state, form)
     config = infer_config(Shapes(state, form), text_config)
     with torch.device("meta"):  # without storage: the weights are assigned
         model = model_from(config)
-    wanted = export_released(model, form)
+    model.base.backbone.origin = form.backbone_origin(config["model"]["backbone"])
+    wanted = _renamed(model, form)
     faults = misfits(wanted, {name: x for name, x in state.items() if name in wanted})
     surplus = [name for name in state if name not in wanted]
     if not (faults or surplus):
         weights = {name: state[form.released_name(name)].float() for name in model.state_dict()}
         model.load_state_dict(weights, assign=True)
         # Position indices and second names of a weight follow from the others.
-        expected = export_released(model, form)
+        expected = _renamed(model, form)
         faults = [f"other values in {key}" for key in state if not _same(state[key], expected[key])]
     if count := len(faults) + len(surplus):
         found, advice = [few_of(faults)] if faults else [], "Give a file of the released code"
@@ -150,12 +149,12 @@ def infer_config(shapes: Shapes, text_config: dict[str, Any] | None) -> dict[str
     Raises:
         UserError: a weight that every released checkpoint has is missing.
     """
-    form, text_config = shapes.format, text_config or shapes.text_encoder()
+    form, text_config = shapes.format, text_config or shapes.format.text_config(shapes)
     published = text_config["hidden_size"] == 768 and text_config["vocab_size"] == 50265
     return {
         "model": {
             "base": form.base,
-            "backbone": shapes.backbone(),
+            "backbone": form.backbone_section(shapes),
             "text_encoder": "roberta-base" if published else "roberta",
             "short_stream": form.short_stream,
             "cross_attention": False,
@@ -178,6 +177,10 @@ def export_released(model: LoSh, form: ReleasedFormat) -> dict[str, Tensor]:
         UserError: the format cannot hold the model: it has cross-attention, a motion branch, or
             another backbone.
     """
+    return form.written(_renamed(model, form))
+
+
+def _renamed(model: LoSh, form: ReleasedFormat) -> Weights:
     state = {}
     for name, value in model.state_dict().items():
         theirs = form.released_name(name)
@@ -256,8 +259,8 @@ def _converted(
 ) -> tuple[LoSh, dict[str, Any]]:
     """Return the model and the configuration that `import_checkpoint` writes."""
     text_config = None if text_encoder is None else encoder_config(text_encoder).to_diff_dict()
-    content = _content_of(source)
-    model, config = import_released(extract_weights(content, str(source)), text_config)
+    content = read_released(source)
+    model, config = import_released(content, text_config)
     if text_encoder is not None:
         config["model"]["text_encoder"] = text_encoder
         with suppress(UserError):  # the tokenizer can still be supplied later, under that name

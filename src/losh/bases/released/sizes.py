@@ -1,7 +1,7 @@
 """The input sizes at which the released codes score their checkpoints.
 
 They go by the scored dataset, not by the file. Sources: `configs/` of MTTR and LoSh; `datasets/`,
-`inference_ytvos.py` and `inference_davis.py` of ReferFormer and SgMg.
+`inference_ytvos.py` and `inference_davis.py` of ReferFormer and SgMg; `datasets/` of SAMWISE.
 """
 
 from typing import Any
@@ -20,6 +20,7 @@ PUBLISHED_SIDES = {
     "mttr": {"a2d": (320, 576), "youtube_vos": (360, 640), "davis": (360, 640)},
     "referformer": _DEFORMABLE,
     "sgmg": _DEFORMABLE,
+    "samwise": {"refcoco": (1024, 1024)},  # videos have the import's 1020 and 1024
 }
 """Base -> protocol -> short side and limit of the long one, in px."""
 TRAINED_ON = "trained_on"

@@ -35,6 +35,16 @@ class InputSize:
         return resize_frame(frame, size, self.resize_filter)
 
 
+class TorchvisionSize(InputSize):
+    """Rounds as torchvision's `Resize` with a `max_size`, which no side exceeds (SAMWISE)."""
+
+    def size_of(self, height: int, width: int) -> tuple[int, int]:
+        short, long = self.short_side, self.short_side * max(height, width) // min(height, width)
+        if long > self.long_side:
+            short, long = max(1, self.long_side * short // long), self.long_side
+        return (short, long) if height <= width else (long, short)
+
+
 def network_size(height: int, width: int, short_side: int, long_side: int) -> tuple[int, int]:
     """Compute height and width, in pixels, of a resized frame with the same aspect.
 

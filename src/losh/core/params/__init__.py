@@ -18,6 +18,8 @@ from losh.core.params.evaluate import EvaluateParams
 from losh.core.params.flow import FlowParams
 from losh.core.params.frames import FramesParams
 from losh.core.params.model import (
+    SAM2,
+    SAM2_TINY,
     BackboneParams,
     DeformableParams,
     ModelParams,
@@ -189,6 +191,25 @@ class Params(Section):
         return self
 
     @model_validator(mode="after")
+    def _sam2_fits_the_base(self) -> Self:
+        name, needs = self.model.backbone.name, self.pipeline.needs_sam2
+        if not (self.train.epochs and self.pipeline.reads_frames) or needs == (name in SAM2):
+            return self
+        if not needs:
+            what = f"model.backbone.name is {name}, which only model.base samwise takes"
+            raise Conflict(what, {"model.base": "samwise"}, {"model.backbone.name": "video_swin"})
+        raise Conflict(
+            f"model.base {self.model.base} needs a backbone of SAM 2, not {name}. See `losh "
+            "recipe losh_jhmdb_samwise`",
+            {
+                "model.backbone.name": "sam2_t",
+                "model.backbone.checkpoint": SAM2_TINY,
+                "train.backbone_learning_rate": 0.0,
+                "train.backbone_frozen_stages": 0,
+            },
+        )
+
+    @model_validator(mode="after")
     def weights_fit_the_backbone(self) -> Self:
         name, checkpoint = self.model.backbone.name, self.model.backbone.checkpoint
         backbone = self.model.backbone
@@ -290,11 +311,13 @@ class Params(Section):
                 f"{self.model.backbone.name} has {levels} stages",
                 {"train.backbone_frozen_stages": levels - 1},
             )
-        if self.flow_datasets and not self.train.consistency_has_weights:
+        adapted = self.pipeline.adapted_levels
+        is_adapted = any(level in adapted for level in self.train.consistency.levels)
+        if self.flow_datasets and not (self.train.consistency_has_weights or is_adapted):
             raise Conflict(
                 "train.losses.consistency is above 0, but all that it trains is frozen. "
                 "Set it to 0",
-                {"train.consistency.levels": [self.train.backbone_frozen_stages]},
+                {"train.consistency.levels": [*adapted] or [self.train.backbone_frozen_stages]},
                 {"train.backbone_frozen_stages": max(self.train.consistency.levels)},
                 {"train.losses.consistency": 0.0},
             )

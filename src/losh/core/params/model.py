@@ -13,15 +13,27 @@ _MOST_WINDOW_CELLS = 8192
 """Attention's memory grows with their square. Published windows have at most 1,152."""
 
 
+SAM2 = {
+    "sam2_t": "facebook/sam2-hiera-tiny",
+    "sam2_b": "facebook/sam2-hiera-base-plus",
+    "sam2_l": "facebook/sam2-hiera-large",
+}
+"""The backbones of SAMWISE, each with its published weights."""
+SAM2_TINY = "facebook/sam2.1-hiera-tiny@de431c4043854a71d8101e17995dfe596bf101a5"
+"""The weights that the video tool has fetched already."""
+
+
 class BackboneParams(Section):
     """The visual encoder."""
 
-    name: str = Field(pattern=r"^(video_swin(_[tsb])?|resnet50|resnet101|dinov2|siglip|timm/.+)$")
-    """video_swin (sizes below), video_swin_t/s/b, resnet50/101, timm/NAME, dinov2 or siglip. The
-    last two are frozen."""
+    name: str = Field(
+        pattern=r"^(video_swin(_[tsb])?|resnet50|resnet101|sam2_[tbl]|dinov2|siglip|timm/.+)$"
+    )
+    """video_swin (sizes below), video_swin_t/s/b, resnet50/101, sam2_t/b/l, timm/NAME, dinov2 or
+    siglip. The last two are frozen, and sam2 is for samwise."""
     checkpoint: str | None
     """Initial weights: embedded, torchvision, timm, a path, or null (random). embedded is our
-    video_swin; torchvision has ImageNet or Kinetics weights. dinov2 and siglip take a hub
+    video_swin; torchvision has ImageNet or Kinetics weights. dinov2, siglip and sam2 take a hub
     name@commit or a folder."""
     stages: int | None = Field(default=None, ge=2, le=4)
     """Most stages to keep (not video_swin); null: all that the base takes. MTTR takes 3,
@@ -61,6 +73,8 @@ class BackboneParams(Section):
         """The `checkpoint` that gives pretrained weights to a backbone that is not frozen."""
         if self.name == "video_swin":
             return "embedded"
+        if self.name in SAM2:
+            return SAM2[self.name]
         return "timm" if self.name.startswith("timm/") else "torchvision"
 
     @field_validator("window_size")
@@ -110,8 +124,8 @@ class ModelParams(Section):
     """The network and LoSh's parts in it."""
 
     base: str
-    """Base pipeline that LoSh wraps, by the name of its section: mttr, referformer, sgmg, light,
-    objects."""
+    """Base pipeline that LoSh wraps, by the name of its section: mttr, referformer, sgmg, samwise,
+    light, objects."""
     backbone: BackboneParams
     """The visual encoder."""
     text_encoder: str
@@ -138,7 +152,7 @@ class ModelParams(Section):
     @property
     def has_own_base(self) -> bool:
         """Whether a user has added the base, which may ignore `backbone` and `text_encoder`."""
-        return self.base not in ("mttr", "referformer", "sgmg", "light", "objects")
+        return self.base not in ("mttr", "referformer", "sgmg", "samwise", "light", "objects")
 
     @property
     def blocks_inside(self) -> int:
@@ -159,6 +173,10 @@ class PipelineParams(Section):
     """How many stages of a published backbone the pipeline uses."""
     reads_frames: ClassVar[bool] = True
     """False if it chooses among the objects that frozen networks have found."""
+    needs_sam2: ClassVar[bool] = False
+    """True if its backbone is one of `SAM2`, which no other pipeline takes."""
+    adapted_levels: ClassVar[tuple[int, ...]] = ()
+    """Levels of `encode_video` that its own trained layers make, even on a frozen backbone."""
 
     d_model: int = Field(ge=4, le=8192, multiple_of=4)
     """Channels of the transformer, a multiple of num_heads. Published: 256"""

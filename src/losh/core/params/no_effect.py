@@ -87,6 +87,8 @@ def _rules(params: Params, given: dict[str, Any]) -> Iterator[_Rule]:
         yield ("zero_shot", *(f"evaluate.{key}" for key in unused)), "train.start_from names masks"
     if params.zero_shot_model or params.fallback_model or params.caches_scenes:
         yield _keys("evaluate", "short_side long_side"), "this model chooses its own input sizes"
+    if params.pipeline.needs_sam2 and not params.zero_shot_model:
+        yield ("evaluate.chunk",), f"a model of {model.base} has its own chunk"
     if train.epochs == 0 and not params.caches_scenes and not train.start.masks:
         for key in ("short_side", "long_side"):
             yield (f"train.{key}",), f"nothing is trained; evaluate.{key} sets the size for scoring"
@@ -171,12 +173,12 @@ def _of_training(params: Params) -> Iterator[_Rule]:
 
 def _of_augmentation(params: Params) -> Iterator[_Rule]:
     changes, key = params.train.augmentation, "train.augmentation"
-    if changes.clips == "windows":
-        yield (f"{key}.reach",), f"{key}.clips is windows"
+    if changes.clips != "sparse":
+        yield (f"{key}.reach",), f"{key}.clips is {changes.clips}"
     if params.train.flip == 0:
         yield (f"{key}.mirror",), "train.flip is 0"
-    if params.model.base == "mttr":
-        yield (f"{key}.boxes",), "mttr predicts no boxes"
+    if params.model.base in ("mttr", "samwise"):
+        yield (f"{key}.boxes",), f"{params.model.base} predicts no boxes"
     if not params.pipeline.reads_frames:
         yield (f"{key}.short_text",), f"{params.model.base} trains on no clips"
     of_colour = "brightness contrast saturation hue"
@@ -192,6 +194,8 @@ def _of_augmentation(params: Params) -> Iterator[_Rule]:
 def _of_backbone(params: Params) -> Iterator[_Rule]:
     backbone, key = params.model.backbone, "model.backbone"
     why = f"{key}.name is {backbone.name}"
+    if params.pipeline.needs_sam2:
+        yield (f"{key}.stages",), why
     if backbone.name == "video_swin":
         yield (f"{key}.stages",), f"{why}, whose stages {key}.depths lists"
     else:

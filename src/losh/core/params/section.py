@@ -109,7 +109,9 @@ def explain(error: ValidationError, section: str = "") -> str:
         advice = "Write them below it" if keys else "`losh recipe moving_shapes_losh` writes ours"
         return f"{name} has no parameters. {advice}"
     if fault["type"] == "string_pattern_mismatch" and name.endswith("backbone.name"):
-        names = "video_swin, video_swin_t/s/b, resnet50/101, timm/NAME, dinov2 or siglip"
+        names = (
+            "video_swin, video_swin_t/s/b, resnet50/101, sam2_t/b/l, timm/NAME, dinov2 or siglip"
+        )
         return f"{name} is {fault['input']!r}. Take {names}"
     message = fault["msg"].removeprefix("Value error, ")
     if fault["type"] == "value_error":

@@ -110,7 +110,7 @@ def checkpoint_identity(checkpoint: str | None) -> str | None:
     if checkpoint is None or checkpoint in ("torchvision", "timm"):
         return checkpoint
     path = EMBEDDED if checkpoint == "embedded" else resolve_in_repo(Path(checkpoint))
-    return sha256_of(path) if is_file(path) else checkpoint
+    return sha256_of(path) if is_file(path) else checkpoint.partition("@")[0]
 
 
 def torchvision_weights(name: str) -> Weights:

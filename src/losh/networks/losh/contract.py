@@ -59,6 +59,9 @@ class RVOSPipeline(nn.Module, ABC):
     """True if it reads the text encoder's pooled sentence vector."""
     stable_queries: ClassVar[bool] = True
     """True if a query follows the same object in separate chunks of a video."""
+    chunk: int | None = None
+    """Set by a base that remembers earlier frames: a video reaches `track` in chunks of exactly
+    this length, but for the last."""
     min_side: int = 1
     """The smallest side of an input that it takes, in pixels. Narrower frames are padded."""
     recomputed_attributes: tuple[str, ...] = ()
@@ -218,6 +221,20 @@ class RVOSPipeline(nn.Module, ABC):
 
         With `last_only` the caller reads the last layer alone; the others may be left out.
         """
+
+    def track(
+        self, memory: Tensor, tokens: Tokens, video: VideoFeats, text: TextFeats, past: dict
+    ) -> LayerPred:
+        """Decode a video's next chunk, if `chunk` is set; see `decode`.
+
+        Args:
+            past: empty at the video's start. The base keeps there what these rows remember.
+        """
+        raise NotImplementedError("a base with a `chunk` must define track")
+
+    def cpu_seconds(self, size: tuple[int, int]) -> float:
+        """Estimate one core's seconds for `track` per frame of (H, W) px and text; 0: unknown."""
+        return 0.0
 
     def refine(self, pred: LayerPred, rows: Tensor, queries: Tensor, video: VideoFeats) -> Tensor:
         """Return the final mask logits of chosen queries; by default those of `pred`.

@@ -75,6 +75,7 @@ class LoSh(TwoStreams):
         *,
         joint: bool = True,
         last_only: bool = False,
+        past: dict[int, dict] | None = None,
     ) -> LoShOutput:
         """Segment what the expressions refer to, in the K annotated frames of B clips.
 
@@ -85,6 +86,8 @@ class LoSh(TwoStreams):
             video: `base.encode_video` of these clips, if it is known already.
             joint: False: the short stream runs only as far as the long one depends on it.
             last_only: only the last decoder layer's predictions.
+            past: with a base that has a `chunk`, what these texts remember of the video's earlier
+                chunks, stream by stream. Give the same dict for all, and an empty one at first.
         """
         self._require_inputs(clips, short, joint)
 
@@ -95,10 +98,11 @@ class LoSh(TwoStreams):
             texts.append(self._text(short, clips))
 
         # One transformer too. In its encoder, the long stream may attend to the short one.
+        pasts = [None if past is None else past.setdefault(i, {}) for i in range(len(texts))]
         if self.one_batch:
-            streams = self._with_cross_attention(selected, texts, joint, last_only)
+            streams = self._with_cross_attention(selected, texts, joint, last_only, pasts[0])
         else:
-            streams = [self._alone(selected, text, last_only) for text in texts]
+            streams = [self._alone(selected, x, last_only, pasts[i]) for i, x in enumerate(texts)]
 
         long_layers, *rest = (stream.layers for stream in streams)
         encoder = [stream.encoder for stream in streams]
@@ -120,22 +124,28 @@ class LoSh(TwoStreams):
             raise ValueError("the short stream is on: LoSh needs short expressions")
 
     def _with_cross_attention(
-        self, video: VideoFeats, texts: list[TextFeats], joint: bool, last_only: bool
+        self,
+        video: VideoFeats,
+        texts: list[TextFeats],
+        joint: bool,
+        last_only: bool,
+        past: dict | None,
     ) -> list[_Stream]:
         """Run both streams as one doubled batch, long rows first."""
         doubled, text = video.repeat_batch(2), TextFeats.join(*texts)
         memory, tokens = self._encode(doubled, text)
         if not joint:
-            return [
-                self._decode(memory.chunk(2)[0], tokens.halves()[0], video, texts[0], last_only)
-            ]
-        both = self._decode(memory, tokens, doubled, text, last_only)
+            long = memory.chunk(2)[0], tokens.halves()[0], video, texts[0]
+            return [self._decode(*long, last_only, past)]
+        both = self._decode(memory, tokens, doubled, text, last_only, past)
         layers, encoder = [x.halves() for x in both.layers], [x.chunk(2) for x in both.encoder]
         return [_Stream([x[i] for x in layers], tuple(x[i] for x in encoder)) for i in range(2)]
 
-    def _alone(self, video: VideoFeats, text: TextFeats, last_only: bool) -> _Stream:
+    def _alone(
+        self, video: VideoFeats, text: TextFeats, last_only: bool, past: dict | None
+    ) -> _Stream:
         """Run one stream. In a doubled batch it would not be bit-equal to the base alone."""
-        return self._decode(*self._encode(video, text), video, text, last_only)
+        return self._decode(*self._encode(video, text), video, text, last_only, past)
 
     def _video(self, clips: Clips, video: VideoFeats | None) -> tuple[VideoFeats, VideoFeats]:
         """Return the features of all frames, and those of each expression's annotated frames."""
@@ -157,9 +167,17 @@ class LoSh(TwoStreams):
         return self.encode(layers, tokens), tokens
 
     def _decode(
-        self, memory: Tensor, tokens: Tokens, video: VideoFeats, text: TextFeats, last_only: bool
+        self,
+        memory: Tensor,
+        tokens: Tokens,
+        video: VideoFeats,
+        text: TextFeats,
+        last_only: bool,
+        past: dict | None,
     ) -> _Stream:
         """Run the decoder and the heads. `last_only` serves no loss, and so has no `encoder`."""
+        if past is not None:
+            return _Stream([self.base.track(memory, tokens, video, text, past)], ())
         layers = self.base.decode(memory, tokens, video, text, last_only)
         if last_only:
             return _Stream(layers, ())

@@ -95,7 +95,9 @@ def _outputs(network: LoSh, gain: float = 1) -> Outputs:
 def _clips(network: LoSh, gain: float) -> Clips:
     """Make one clip. Made-up features spare the loading of a frozen encoder."""
     form, backbone = network.base.padded(network.base.input_format(False)), network.base.backbone
-    height, width = (-(-max(x, form.min_side) // form.multiple) * form.multiple for x in _SIZE)
+    height, width = (
+        -(-max(x, network.base.min_side) // form.multiple) * form.multiple for x in _SIZE
+    )
     mean, std = torch.tensor([form.mean, form.std]).view(2, 3, 1, 1)
     frames = ((1 + _pattern(1, _FRAMES, 3, height, width)) / 2 - mean) / std
     widths = backbone.recipe.widths if isinstance(backbone, FrozenBackbone) else []
