@@ -31,7 +31,7 @@ to_jhmdb: {datasets.jhmdb_sentences.require_sample_list: true}
 to_davis: {datasets.refer_davis17.kind: refer_davis17, evaluate.chunk: 36}
 
 # The method.
-^(mttr|referformer|sgmg):
+^(mttr|referformer|sgmg|samwise):
   model: {short_stream: false, cross_attention: false}
   train.losses: {intersection: 0.0, consistency: 0.0}
 ^released:
@@ -46,7 +46,7 @@ to_davis: {datasets.refer_davis17.kind: refer_davis17, evaluate.chunk: 36}
   flow.model: raft
 
 # MTTR: its README, configurations and code.
-^(mttr|released|losh_(?!referformer|sgmg)):
+^(mttr|released|losh_(?!referformer|sgmg|samwise)):
   model: {base: mttr, backbone.drop_path: 0.1}
   mttr: {d_model: 256, num_heads: 8, ffn_dim: 2048, dropout: 0.1, encoder_layers: 3}
   mttr.decoder_layers: 3
@@ -136,7 +136,7 @@ sgmg_(a2d|pretrain): {train.augmentation.mirror: before_resizing}
 sgmg_a2d:
   train: {batch_size: 4, augmentation.reverse: 0.0, augmentation.colour.when: before_resizing}
   evaluate.precision: fp32
-pretrain:
+(referformer|sgmg)_pretrain:
   frames.window: 1
   train: {epochs: 12, milestones: [8, 10], batch_size: 64, text_encoder_learning_rate: 1e-5}
   train.long_side: 640
@@ -154,3 +154,41 @@ youtube_vos|joint: {train.micro_batch: 1}
 _a2d: {train.micro_batch: 3}
 (referformer|sgmg)_a2d|pretrain: {train.micro_batch: 2}
 a2d.*scratch: {train.micro_batch: 1}
+
+# SAMWISE: its guide to training, options and code.
+samwise:
+  model: {base: samwise, backbone.name: sam2_b, backbone.checkpoint: facebook/sam2-hiera-base-plus}
+  BASE: {d_model: 256, num_heads: 8, dropout: 0.1, adapter_dim: 256, side: 1024, chunk: 8}
+  BASE.ffn_dim: 128
+  BASE.hsa_windows: [8, 4, 2]
+  BASE.correction_head: true
+  BASE.object_score: true
+  BASE.losses: {focal: 1.0, dice: 1.0, correction: 1.0}
+  frames.window: 8
+  train: {epochs: 4, batch_size: 4, micro_batch: 1, last_batch: drop, seed: 0, flip: 0.0}
+  train.start_from: checkpoints/samwise_pretrain_refcoco.pth
+  train.short_side: 1024
+  train.long_side: 1024
+  train.learning_rate: 1e-5
+  train.backbone_learning_rate: 0.0
+  train.weight_decay: 0.0
+  train.clip_norm: 1.0
+  train.schedule: steps
+  train.milestones: [60000]
+  train.gamma: 0.1
+  train.augmentation: {clips: local, reverse: 0.0, short_sides: [], crop.probability: 0.0}
+  train.augmentation.colour: {probability: 0.0, permutation: 0.0}
+  evaluate: {chunk: null, batch_size: 1, short_side: 1020, long_side: 1024}
+samwise_mevis:
+  train: {datasets: [mevis], epochs: 1, augmentation.clips: sparse, augmentation.reach: 3}
+samwise_pretrain:
+  BASE: {hsa_windows: null, correction_head: false, object_score: false}
+  frames.window: 1
+  train: {start_from: null, epochs: 6, batch_size: 32, micro_batch: null, learning_rate: 1e-4}
+  train.clip_norm: 0.1
+  train.augmentation.clips: windows
+  evaluate: {short_side: null, long_side: null}
+losh_samwise:
+  model: {cross_attention_blocks: 1, cross_attention_start: zero}
+  train: {losses.consistency: 1.0, consistency.levels: [2]}
+losh_samwise_mevis: {train.augmentation.reach: 1}

@@ -61,6 +61,7 @@ FREE = (
     "model.backbone.stages",  # null: all that the base takes, as published
     "train.scale",  # null: whole frames, as published
     "train.augmentation.short_text",  # 0 unless a recipe sets it; the published ones are checked
+    *("samwise.decoder_layers", "samwise.num_queries"),  # each takes only 1
     "trial",  # null: the whole run
     *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser", "evaluate.refine"),
 )
@@ -172,7 +173,8 @@ def test_a_header_gives_the_matched_control_and_says_why_the_bases_recipe_is_non
     compared = (key for key in ours if not key.startswith((*OF_LOSH, "evaluate.published_")))
     others = {key for key in compared if ours[key] != theirs[key]}
     words = {"milestones": "schedule", "batch_size": "batch size", "augmentation": "augmentation"}
-    assert {words.get(key.split(".")[1], key) for key in others} == set(said.split(" and "))
+    named = set(said.split(" and ")) - {"nothing"}
+    assert {words.get(key.split(".")[1], key) for key in others} == named
     assert f"    {command}\n" in (ROOT / "docs/datasets.md").read_text("utf-8")
     changes = {key: parse_yaml(value) for key, value in re.findall(r"-S (\S+)=(\S+)", command)}
     assert all(key.startswith(OF_LOSH) for key in changes)
@@ -210,6 +212,8 @@ def test_a_recipe_has_the_published_j_and_f_of_its_own_model_alone():
         "referformer_refer_youtube_vos": [0.594],
         "referformer_refer_youtube_vos_scratch": [0.56],
         "referformer_youtube_vos_to_davis": [0.594],
+        "samwise_mevis": [0.571],
+        "samwise_youtube_vos_to_davis": [0.692, 0.706],
         "sgmg_refer_youtube_vos": [0.62],
         "sgmg_youtube_vos_to_davis": [0.62, 0.619],
     }

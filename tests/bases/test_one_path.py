@@ -1,6 +1,7 @@
 """Whatever method or layer of a network a researcher edits, training and prediction show it."""
 
 import inspect
+import re
 from contextlib import contextmanager
 from dataclasses import is_dataclass, replace
 from unittest.mock import patch
@@ -8,6 +9,7 @@ from unittest.mock import patch
 import pytest
 import torch
 from fixtures.frozen_encoders import save_frozen_encoders
+from fixtures.parity_samwise import imported
 from fixtures.small_models import (
     BACKBONE,
     consistency_params,
@@ -89,17 +91,17 @@ def edits_of(layers):
     yield from ((title, *place) for place, title in methods.items())
 
 
-def paths_of(model):
+def paths_of(model, size=SIZE, annotated=(1,)):
     """Return functions for the training's losses, and for the masks of a whole video."""
     for weight in model.parameters():  # a layer that starts at zero would hide those before it
         if not weight.any():
             nn.init.normal_(weight, std=0.1)
-    clips = small_clips(clips=1, frames=2, size=SIZE, annotated=(1,))
-    inputs = sentence_ids((5,)), sentence_ids((3,)), random_targets((1,), 1, SIZE)
+    clips = small_clips(clips=1, frames=2, size=size, annotated=annotated)
+    inputs = sentence_ids((5,)), sentence_ids((3,)), random_targets((1,), len(annotated), size)
     step = TrainingStep(model, Criterion(model.base, loss_params(), consistency_params()))
-    predictor = Predictor(model, Texts(), InputSize(*SIZE, "area"), torch.float32, "mean")
+    predictor = Predictor(model, Texts(), InputSize(*size, "area"), torch.float32, "mean")
     tracker = WholeVideoTracker(predictor, "davis")
-    images = torch.randint(255, (2, *SIZE, 3), dtype=torch.uint8).numpy()
+    images = torch.randint(255, (2, *size, 3), dtype=torch.uint8).numpy()
 
     def loss():
         return torch.stack([*step(TrainingBatch(clips, *inputs, random_flow(clips))).values()])
@@ -112,9 +114,9 @@ def paths_of(model):
 
 
 @torch.no_grad()
-def unnoticed(model, layers):
+def unnoticed(model, layers, **clip):
     found = []
-    for what, run in paths_of(model).items():
+    for what, run in paths_of(model, **clip).items():
         before = run()
         assert torch.equal(run(), before)
         for title, owner, name in edits_of(layers):
@@ -195,3 +197,21 @@ def test_a_new_loss_sees_all_levels_of_all_frames(consistency, checkpointed):
     inputs = sentence_ids((5, 3)), sentence_ids((2, 3)), random_targets((1, 1), 1)
     TrainingStep(model, mine)(TrainingBatch(clips, *inputs, random_flow(clips)))["total"].backward()
     assert seen == [(4, channels) for channels in model.base.backbone.channels]
+
+
+@pytest.mark.slow
+def test_no_edit_of_samwise_goes_unnoticed():
+    """Its frozen blocks are transformers' own. Two frames never reach the correction head."""
+    sizes = {"side": None, "correction_head": False, "object_score": False}
+    model = imported("video", {"short_stream": True}, **sizes)[0]
+    layers = {
+        name: one
+        for name, one in model.named_modules()
+        if type(one).__module__.startswith("losh.bases") and not re.search(r"\.[1-9]", name)
+    }
+    found = unnoticed(model, layers, size=(64, 64), annotated=(0, 1))
+    assert {title.partition(": ")[2] for title in found} == {
+        *("base.backbone", "Backbone.forward"),  # it runs stage by stage, between the adapters
+        *("Pipeline.track", "TextEncoder.tokenize"),  # neither path here calls them
+        "RVOSPipeline.encoder_outputs",  # it has none
+    }

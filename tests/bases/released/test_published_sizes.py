@@ -42,7 +42,7 @@ def sizes(path: Path, kind: str = "folder") -> tuple[int, int, int]:
 
 
 @pytest.mark.parametrize("data", ["a2d_to_jhmdb", "youtube_vos_to_davis"])
-@pytest.mark.parametrize("base", FORMATS)
+@pytest.mark.parametrize("base", ["mttr", "referformer", "sgmg"])
 def test_both_routes_have_the_sides_of_the_published_recipe(base, data, tmp_path):
     source, values = released(base, tmp_path), recipe_values(f"{base}_{data}", ROOT / "recipes")
     params = check_params(changed(values, train__epochs=0, train__start_from=str(source)))

@@ -38,10 +38,10 @@ MANIFESTS = {"mttr": "losh_mttr", "referformer": "referformer", "sgmg": "sgmg"}
 FIRST_NORM = "transformer.encoder.layers.1.norm1.bias"
 HEADS = {"mttr": "is_referred_head", "referformer": "class_embed.0", "sgmg": "class_embed.0"}
 ALIAS = "transformer.decoder.bbox_embed.2.layers.1.weight"
-bases = pytest.mark.parametrize("base", FORMATS)
+bases = pytest.mark.parametrize("base", HEADS)  # SAMWISE has its own tests, as it has no small size
 
 
-@pytest.fixture(scope="module", params=FORMATS)
+@pytest.fixture(scope="module", params=HEADS)
 def made(request: pytest.FixtureRequest) -> tuple[str, LoSh, dict[str, Tensor]]:
     """A base, its small model, and that in the released format."""
     model = small_released(request.param)
@@ -58,7 +58,7 @@ def written(base: str, state: dict[str, Tensor], path: Path, **more: object) -> 
 
 @pytest.mark.parametrize(
     ("base", "which"),
-    [*((base, "state_dict") for base in FORMATS), ("mttr", "state_dict_pinned")],
+    [*((base, "state_dict") for base in HEADS), ("mttr", "state_dict_pinned")],
 )
 def test_parity_full_size_manifest_round_trip(base: str, which: str) -> None:
     """Every name and shape of a published checkpoint, with one number in all places of a weight."""

@@ -171,6 +171,7 @@ def samwise_section(shapes: Shapes) -> dict[str, Any]:
     return {
         "d_model": 256,
         "num_heads": HEADS,
+        "ffn_dim": 128,
         "dropout": DROPOUT,
         "encoder_layers": 1,
         "adapter_dim": shapes.of("cmt_adapters.0.proj_text_down.0.weight")[0],

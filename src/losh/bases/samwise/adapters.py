@@ -93,7 +93,7 @@ class CorrectionHead(nn.Module):
         width = params.d_model
         self.token, self.head = nn.Embedding(1, width), nn.Linear(width, 2)
         self.layer = nn.TransformerEncoderLayer(
-            width, params.num_heads, 128, params.dropout, batch_first=True
+            width, params.num_heads, params.ffn_dim, params.dropout, batch_first=True
         )
         self.is_trained = nn.Buffer(torch.tensor(False))
 

@@ -4,7 +4,8 @@ transformers' own forward pass always has the object score's token, and hides th
 tokens, which the correction head reads.
 """
 
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from typing import Any
 
 import torch
 import torch.nn.functional as F
@@ -14,7 +15,8 @@ VISIBLE = 10.0
 """The logit of every object where there is no object score (released behaviour)."""
 
 
-class Decoded(NamedTuple):
+@dataclass(frozen=True)
+class Decoded:
     """One frame's result for E sentences."""
 
     masks: Tensor

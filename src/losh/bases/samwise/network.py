@@ -158,7 +158,8 @@ class Pipeline(RVOSPipeline):
             if earlier or k + 1 < len(inputs[0]):
                 self.backbone.memory.remember(image, kept, found.pointer, bank)
             bank.frame += 1
-        masks, scores = (torch.stack(x, 1) for x in [*zip(*frames, strict=True)][:2])
+        masks = torch.stack([x.masks for x in frames], 1)
+        scores = torch.stack([x.score for x in frames], 1)
         return LayerPred(scores[..., None], masks, state=_by_frame(decisions, len(frames)))
 
     def _decoded(
@@ -168,7 +169,7 @@ class Pipeline(RVOSPipeline):
         found: Decoded = sam.decoder(sam.memory(image, bank), prompt, skips, sam.object_score)
         if self.training:
             return found
-        return found._replace(masks=found.masks.where(found.score[..., None, None] > 0, HIDDEN))
+        return replace(found, masks=found.masks.where(found.score[..., None, None] > 0, HIDDEN))
 
     def _deciding_head(self, bank: MemoryBank) -> CorrectionHead | None:
         is_used = not self.training or self.params.losses.correction > 0

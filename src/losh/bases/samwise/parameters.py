@@ -28,6 +28,12 @@ class Parameters(PipelineParams):
 
     d_model: Literal[256]
     """Channels of SAM 2's tokens."""
+    ffn_dim: int = Field(ge=1, le=65536)
+    """Hidden channels of the correction head. Published: 128"""
+    decoder_layers: Literal[1] = 1
+    """One prediction."""
+    num_queries: Literal[1] = 1
+    """One mask."""
     dropout: Fraction
     """Dropout rate of the trained layers. Published: 0.1"""
     encoder_layers: int = Field(ge=1, le=64)
