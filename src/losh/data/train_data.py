@@ -12,14 +12,14 @@ from losh.core.reuse.added_files import INDEXED, added_digests
 from losh.core.runtime.files import exists, read_json, write_json
 from losh.core.runtime.hashes import fingerprint, sha256_of
 from losh.data.clips.samples import fold_text, protocol_of, read_expressions
-from losh.data.validation import VALID
+from losh.data.validation import VALID, drawn_with
 from losh.errors import UserError, first_line
 
 if TYPE_CHECKING:
     import pandas as pd
 
-_OF_SCORES = ("expression_set", "made_by")
-"""Columns of a user's table that only group or mark the scores."""
+_OF_SCORES = ("expression_set", "made_by", "recording")
+"""Columns of a user's table that group or mark the scores; of the last, see `drawn_with`."""
 
 
 @dataclass(frozen=True)
@@ -33,6 +33,8 @@ class TrainingPart:
     """Of all stored frames."""
     rows: "pd.DataFrame"
     """Of the table of expressions, in its order."""
+    together: dict[str, str]
+    """See `drawn_with`."""
 
     @classmethod
     def of(cls, name: str, root: Path, validates: bool) -> TrainingPart:
@@ -42,7 +44,8 @@ class TrainingPart:
         traits = traits_of(index.get("kind"))
         splits = ["train", VALID] if traits.validates_on_valid and validates else ["train"]
         rows, unread = table[table["split"].isin(splits)], [*_OF_SCORES] * traits.has_own_labels
-        return cls(name, root, index, rows.drop(columns=unread, errors="ignore"))
+        together = drawn_with(table, index) if validates else {}
+        return cls(name, root, index, rows.drop(columns=unread, errors="ignore"), together)
 
     @property
     def videos(self) -> set[str]:
@@ -79,6 +82,7 @@ class TrainingPart:
             "frames": fingerprint(self._frames()),
             **({"flow": sha256_of(flow)} if exists(flow) else {}),
             "short_text": fingerprint([*self.rows.columns], self.rows.to_numpy().tolist()),
+            **({"recordings": fingerprint(sorted(self.together.items()))} if self.together else {}),
         }
 
     def _frames(self) -> dict[str, Any]:

@@ -25,6 +25,7 @@ def held_out_videos(
 
     They are the split `valid` of a user's folder that has one, else `train.validation_fraction` of
     the training videos. A published dataset's `valid` is never taken: it is often the test set.
+    Videos of one recording are held out together.
     There are none if the fraction is 0, or if the dataset is not in `train.datasets`.
 
     Args:
@@ -37,17 +38,34 @@ def held_out_videos(
     options = params.train
     if options.validation_fraction == 0 or name not in options.datasets:
         return set()
-    stored = index["videos"]
+    stored, first = index["videos"], drawn_with(expressions, index)
     expressions = expressions[expressions["video"].isin(stored)]
     if valid := valid_videos(name, expressions, params):
         return valid
     training = expressions[expressions["split"] == "train"]
+    videos = training["video"].map(lambda video: first.get(video, video))
     if subjects:
-        shown = training["text"].map(subjects).groupby(training["video"]).agg(set).to_dict()
-        return _dispensable(shown, name, params)
-    sources = {video: stored[video].get("sources", ()) for video in training["video"]}
-    pictures = index["protocol"] == "refcoco"
-    return share_of(sources, "" if pictures else name, options.validation_fraction, options.seed)
+        shown = training["text"].map(subjects).groupby(videos).agg(set).to_dict()
+        drawn = _dispensable(shown, name, params)
+    else:
+        sources = {video: stored[video].get("sources", ()) for video in videos}
+        dataset = "" if index["protocol"] == "refcoco" else name
+        drawn = share_of(sources, dataset, options.validation_fraction, options.seed)
+    return drawn | {video for video in first if first[video] in drawn}
+
+
+def drawn_with(expressions: "pd.DataFrame", index: Mapping[str, Any]) -> dict[str, str]:
+    """Return each further training video of a user's recording -> that recording's first video.
+
+    Only the first is drawn for validation, and the others follow it. So this is all that a training
+    reads of the column `recording`, and it is empty if there is a split `valid`.
+    """
+    rows = expressions[expressions["video"].isin(index["videos"])]
+    if "recording" not in rows or (rows["split"] == VALID).any():
+        return {}
+    rows = rows[(rows["split"] == "train") & (rows["recording"] != "")]
+    groups = (sorted({*videos}) for _, videos in rows.groupby("recording")["video"])
+    return {video: first for first, *others in groups for video in others}
 
 
 def _dispensable(subjects: dict[str, set[str]], name: str, params: "Params") -> set[str]:

@@ -5,7 +5,8 @@ It is too narrow for few clips, so it is expanded (Hesterberg, "What teachers sh
 bootstrap", 2015).
 Clips are drawn, not samples: the expressions and frames of one clip share objects and background,
 so their scores are correlated, and drawing single samples would make the interval too narrow.
-Where clips were cut from known recordings, as JHMDB's and its pairs were, the recordings are drawn.
+Where clips were cut from known recordings, the recordings are drawn: JHMDB's, and those that a
+user's column `recording` names.
 """
 
 import io
@@ -151,9 +152,12 @@ def _count(clips: Sequence[str], sources: list[list[str]] | None) -> int:
 
 
 def _sources(tables: list[pd.DataFrame], clips: Sequence[str]) -> list[list[str]] | None:
-    """Return the recordings that each clip joins; None if no table names them."""
+    """Return the recordings that each clip joins; None if no table names them.
+
+    A clip that names none is its own. No name has a space, so none is taken for such a clip's.
+    """
     named = [table.groupby("video")["sources"].first() for table in tables if "sources" in table]
-    return [named[0][clip].split() for clip in clips] if named else None
+    return [named[0][clip].split() or [f" {clip}"] for clip in clips] if named else None
 
 
 def _means(sums: np.ndarray, tables: int) -> np.ndarray:

@@ -7,6 +7,7 @@
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 import pandas as pd
 
@@ -176,6 +177,9 @@ def score(
         kept_masks: how many videos or batches this process did not predict, for the message.
     """
     result = protocol.score_dataset(setup, table, f"{setup.name} {title}".strip())
+    if "recording" in table:  # not kept with the scores, since it only decides their intervals
+        named = dict(zip(table["video"], map(quote, table["recording"]), strict=True))
+        result.rows = [replace(row, sources=named[row.video] or None) for row in result.rows]
     shares = setup.processes.gather((setup.finished.files, setup.finished.reused, kept_masks))
     if setup.processes.is_main:
         files, scores, masks = zip(*shares, strict=True)

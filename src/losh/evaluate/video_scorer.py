@@ -147,7 +147,8 @@ class VideoScorer:
 
     def _kept_or_scored(self, expression_set: str, video: str, rows: list[Any]) -> VideoScores:
         """Return a video's scores, and add its masks to the submission."""
-        asked = [row._asdict() | {"expression_set": "", "made_by": ""} for row in rows]
+        unread = dict.fromkeys(("expression_set", "made_by", "recording"), "")
+        asked = [row._asdict() | unread for row in rows]
         key: list[Any] = [self.setup.identity(video), expression_set, asked]
         key += [row.text in self.plurals for row in rows]  # other videos decide that too
         if (part := self.setup.finished.read(key, VideoScores)) is None:

@@ -84,7 +84,7 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
     rows.loc[own.index[is_other], ALIKE] = ""
     rows.loc[own.index, "short_text"], rows.loc[own.index, "step"] = own, "override"
     rows[ALIKE] = add_alike(rows)
-    written = rows[[*COLUMNS, "step", ALIKE, *rows.columns.intersection(["made_by"])]]
+    written = rows[[*COLUMNS, "step", ALIKE, *rows.columns.intersection(["made_by", "recording"])]]
     with _writing(out_csv), atomic_write(out_csv) as part:
         written.map(escaped).to_csv(part, index=False, lineterminator="\n")
     shortened = int((rows["text"] != rows["short_text"]).sum())

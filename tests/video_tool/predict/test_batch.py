@@ -191,6 +191,14 @@ def test_a_part_leaves_edited_masks_protected_and_joins_a_group(command):
     assert "was edited" in command("clips/walk.mp4 ring --dataset d", 1).err
 
 
+def test_a_new_sentence_gets_the_recording_of_its_video(command):
+    command("clips/walk.mp4 ring --dataset d")
+    header, row = (table := Path("d/expressions.csv")).read_text().splitlines()
+    table.write_text(f"{header},recording\n{row},Monday\n")
+    command("clips/walk.mp4 box --dataset d")
+    assert [row.split(",")[-1] for row in table.read_text().splitlines()[1:]] == ["Monday"] * 2
+
+
 def test_a_name_that_the_table_cannot_hold_is_refused_before_any_work(command, scripted):
     video = Path("clips/walk.mp4").rename("caf\udce9.mp4")
     assert "UTF-8" in command(f"{video} ring --dataset d", 1).err and not scripted.loads

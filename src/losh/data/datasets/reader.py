@@ -110,6 +110,8 @@ class Expression:
     """The same for the short text without its position (short_text.mode: subject)."""
     made_by: str = ""
     """The model that made its masks; empty where a person did."""
+    recording: str = ""
+    """What a user's video was cut from, in all of its rows; empty if it stands alone."""
 
 
 @dataclass(frozen=True)

@@ -30,7 +30,9 @@ from losh.errors import UserError
 REQUIRED = ("video", "expression", "split")
 MADE_BY = "made_by"
 """The column that names the model of masks which no person drew or checked."""
-OPTIONAL = ("object", "short", MADE_BY)
+RECORDING = "recording"
+"""The column that names what a video was cut from."""
+OPTIONAL = ("object", "short", MADE_BY, RECORDING)
 _SET = "set"
 """The column that groups the scores. Tables may have had it before, so it is never a fault."""
 SPLITS = ("train", "valid", "test")
@@ -74,6 +76,7 @@ class Row:
     """One, several, ALL or NOTHING; empty: the video's only object."""
     short: str = ""
     made_by: str = ""
+    recording: str = ""
     expression_set: str = ""
     is_drawn: bool = False
     """Whether we chose the split, and not the user."""
@@ -89,6 +92,8 @@ class Checked:
     videos: dict[str, Inspected] = field(default_factory=dict)
     splits: dict[str, str] = field(default_factory=dict)
     """Video -> its split."""
+    recordings: dict[str, str] = field(default_factory=dict)
+    """Video -> its recording, if a row names one."""
     expressions: list[Expression] = field(default_factory=list)
 
     def summary(self) -> str:
@@ -154,6 +159,7 @@ def check_folder(root: Path, kept: Path | None = None) -> Checked:
         what = f"is missing. If all masks show one class, it is enough to name that in {CLASS}"
         checked.faults.append(Fault(TABLE, 0, f"{what}: `echo nucleus > {CLASS}`"))
     named = _find_videos(rows, media, checked)
+    _find_recordings(named, checked)
     paths = {video: f"{VIDEOS}/{media[video][0]}" for video in checked.splits}
     scanned = scan_videos(root, paths, kept)
     for video, one in scanned.items():
@@ -339,6 +345,26 @@ def _find_videos(
     return named
 
 
+def _find_recordings(named: list[tuple[Row, str]], checked: Checked) -> None:
+    """Give each video the recording that any of its rows names, in that name's first spelling."""
+    of_video: dict[str, Row] = {}
+    first: dict[str, Row] = {}
+    faults: dict[tuple[str, ...], Fault] = {}  # one for each slip, however many rows repeat it
+    for row, video in (one for one in named if one[0].recording):
+        name, shown = row.recording.casefold(), excerpt(row.recording)
+        if (other := of_video.setdefault(video, row)).recording.casefold() != name:
+            what = f"gives the video {video!r} the recording {shown}, but line {other.line} "
+            what += f"{excerpt(other.recording)}; a video has one recording"
+            faults.setdefault((video,), Fault(TABLE, row.line, what))
+        elif (other := first.setdefault(name, row)).split != row.split:
+            what = f"puts the recording {shown} in {row.split}, but line {other.line} in "
+            what += f"{other.split}; put all its videos in one split"
+            faults.setdefault((name, row.split), Fault(TABLE, row.line, what))
+        else:
+            checked.recordings[video] = other.recording
+    checked.faults += faults.values()
+
+
 def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
     """Find each expression's object among its video's masks."""
     counted: Counter[str] = Counter()
@@ -367,9 +393,8 @@ def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
         repeats += [(row.line, line)] if line != row.line else []
         split, number = checked.splits[video], str(counted[video])
         texts = row.expression, row.short, row.expression_set
-        checked.expressions.append(
-            Expression(split, video, number, instance, *texts, made_by=row.made_by)
-        )
+        origin = {MADE_BY: row.made_by, RECORDING: checked.recordings.get(video, "")}
+        checked.expressions.append(Expression(split, video, number, instance, *texts, **origin))
         counted[video] += 1
         if len(members) != 1:
             checked.videos[video].groups[instance] = members
@@ -464,6 +489,8 @@ def _counts(videos: dict[str, Inspected], expressions: list[Expression]) -> str:
         "expression": len(expressions),
         "object": len(objects),
     }
+    if any(e.recording for e in expressions):
+        counts[RECORDING] = len({e.recording or (e.video,) for e in expressions})
     return ", ".join(_number(count, what) for what, count in counts.items())
 
 

@@ -52,7 +52,7 @@ from losh.data.datasets.sources import (
 )
 from losh.data.download.access import require_readable, require_writable
 from losh.data.download.assemble import assemble
-from losh.data.download.check_folder import MADE_BY, Checked, check_folder
+from losh.data.download.check_folder import MADE_BY, RECORDING, Checked, check_folder
 from losh.data.download.fetch import fetch, fetch_repository, unpacked_in
 from losh.data.download.folder_media import visible
 from losh.data.download.mirrors import MIRRORS, fetch_mirrors, prefers_mirrors
@@ -69,8 +69,9 @@ from losh.data.download.validate import SHOWN, missing_by_split, validate
 from losh.data.download.versions import SEEN, Version, WithFiles, files_of, version_of
 from losh.errors import UserError, first_line
 
-COLUMNS = tuple(field.name for field in fields(Expression) if field.name != MADE_BY)
-"""Of expressions.csv. MADE_BY follows where a row has it."""
+_IF_FILLED = (MADE_BY, RECORDING)
+COLUMNS = tuple(field.name for field in fields(Expression) if field.name not in _IF_FILLED)
+"""Of expressions.csv. Each of `_IF_FILLED` follows where a row has it."""
 
 
 class _Taken(NamedTuple):
@@ -412,7 +413,7 @@ def _write(out: Path, taken: _Taken, trial: Trial | None, scope: Scope) -> dict[
     write_csv(out / "videos.csv", rows, ("split", "video", "version", "files"))
     names = {video.video for video in videos}
     expressions = [e for e in expressions if e.video in names or reader.keeps_missing]
-    columns = (*COLUMNS, MADE_BY) if any(e.made_by for e in expressions) else COLUMNS
+    columns = (*COLUMNS, *(x for x in _IF_FILLED if any(getattr(e, x) for e in expressions)))
     write_csv(
         out / "expressions.csv",
         ([getattr(expression, column) for column in columns] for expression in expressions),

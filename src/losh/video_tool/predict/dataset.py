@@ -22,7 +22,14 @@ from losh.core.runtime.manifests import Manifest, digests_of, manifest_of, read_
 from losh.core.runtime.spreadsheets import write_table
 from losh.core.tables import SAVE_AGAIN, Table, read_typed_table, tidy
 from losh.data.datasets.folder import ALL, MASKS, VIDEOS, object_name, read_runs
-from losh.data.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE, members_of
+from losh.data.download.check_folder import (
+    MADE_BY,
+    OPTIONAL,
+    RECORDING,
+    REQUIRED,
+    TABLE,
+    members_of,
+)
 from losh.data.download.folder_media import inspect, label_files, visible
 from losh.errors import UserError
 from losh.video_tool.predict.clips import Clip, spans
@@ -166,7 +173,9 @@ def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
         has_edits = is_added and (why_kept(masks) or _edited_rows(masks, earlier))
         Manifest({".": "edited"} if has_edits else digests_of(part), _meant(rows)).write(manifest)
         split = job.split or next((row.get("split") for row in earlier), "") or "train"
-        rows = [row | {"video": name_of(video), "split": split} for row in rows]
+        recording = next((row[RECORDING] for row in earlier if tidy(row.get(RECORDING, ""))), "")
+        of_video = {"video": name_of(video), "split": split, RECORDING: recording}
+        rows = [row | of_video for row in rows]
         added = [column for column in COLUMNS if column not in old.columns]
         cells = [[row.get(key, "") for key in (*old.columns, *added)] for row in rows]
         kept = [[*row, *[""] * len(added)] for row in others]
