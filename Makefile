@@ -28,7 +28,7 @@ help: ## list the targets
 run: in-git install ## install what is missing and run the whole workflow on the embedded default
 	@[ -s .dvc/tmp/rwlock ] || rm -f .dvc/tmp/rwlock # a kill can leave it empty, which stops DVC
 	dvc repro
-	@python -m losh.cli summary --brief
+	@python -m losh.cli summary
 
 in-git: # a ZIP download is no repository
 	@[ -e .git ] || git rev-parse 2>/dev/null || grep -qs no_scm .dvc/config .dvc/config.local || { \

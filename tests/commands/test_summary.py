@@ -1,12 +1,18 @@
 """`losh summary` and the top of the report: splits, the untrained model, words that are true."""
 
 import json
+import shutil
+from pathlib import Path
 
 import pytest
+from fixtures.own_folder_fixture import ROWS, make_own_folder, write_rows
 from report.made_by_hand import Page, make_root, page_of, put
 from safetensors.numpy import save_file
 
+from losh.cli import main
 from losh.commands.summary import print_summary
+from losh.core.params import FolderParams
+from losh.data.download import download
 
 COUNTS = {"samples": 3, "skipped": 0}
 
@@ -127,3 +133,22 @@ def test_each_split_has_its_baselines(brief, shown):
     for start in ("test, largest object 0.400 0.400", "valid, largest object 0.300 0.300"):
         assert any(line.startswith(start) for line in lines)
     assert "trivial" not in str(lines)
+
+
+def test_the_command_keeps_the_details_behind_one_option(shown, capsys):
+    shown(SPLITS)
+    Path("dvc.yaml").touch()
+    for options, has_details in (([], False), (["--brief"], False), (["--all"], True)):
+        main(["summary", *options])
+        said = capsys.readouterr().out
+        assert "0.800" in said and ("precision_at_50" in said) == has_details
+
+
+def test_scores_from_before_an_edit_of_the_labels_are_called_so(shown):
+    own = make_own_folder(Path("data/sources/folder"))
+    download("folder", FolderParams(kind="folder"), Path("data/raw/folder"))
+    assert "earlier run" not in str(shown(SPLITS, brief=True)[0])
+    write_rows(own, *ROWS[:-1])
+    assert "the files of folder have changed" in str(shown(SPLITS, brief=True)[0])
+    shutil.rmtree(own)  # as in a clone that has pulled only the outputs
+    assert "earlier run" not in str(shown(SPLITS, brief=True)[0])

@@ -99,7 +99,8 @@ def test_the_main_scores_have_a_file_of_their_own(scored: Path) -> None:
         for part in ("eval", "main")
     )
     keys = ("mean_iou", "overall_iou", "map_all_queries")
-    assert main == {"main": {"shapes": {key: scores[key] for key in keys} | {"split": "test"}}}
+    about = {"split": "test", "scored_samples": scores["scored_samples"]}
+    assert main == {"main": {"shapes": {key: scores[key] for key in keys} | about}}
 
 
 def test_summary_shows_interval_and_kinds(scored: Path, capsys, monkeypatch) -> None:

@@ -119,7 +119,7 @@ def test_kept_scores_of_a_published_dataset_give_the_same_files(kind, untrained,
     predicted.clear()
     score(untrained, keeps=True)
     assert outputs() == first and not predicted
-    assert "LOSH_REUSE=0 dvc repro -f -s evaluate@d" in capsys.readouterr().out
+    assert capsys.readouterr().out.count("evaluate@d: reused the scores") == 1
 
 
 @pytest.mark.parametrize("cause", ["a file of edited code", "memory ran out"])

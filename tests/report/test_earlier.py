@@ -107,7 +107,7 @@ def test_a_run_ends_with_its_main_scores_and_their_change(tmp_path, monkeypatch,
         params = make_root(root, {NAME: values}, train__epochs=epochs)
         capsys.readouterr()
         write_stage_page(params)
-        return capsys.readouterr().out.splitlines()[1:]
+        return capsys.readouterr().out.splitlines()[:-1]
 
     monkeypatch.chdir(root := repository(tmp_path))
     assert end(0.4, 3) == [f"{NAME} valid_u: mean_iou 0.400"]

@@ -43,7 +43,8 @@ def finished(trained, tmp_path, monkeypatch):
 @pytest.mark.integration
 def test_reuse_is_announced_and_can_be_turned_off(tiny_data, finished, capsys, monkeypatch):
     run(tiny_data, finished)
-    assert "reused the finished training" in capsys.readouterr().out
+    said = capsys.readouterr().out
+    assert "reused the finished training" in said and "LOSH_REUSE=0 dvc repro -f -s train" in said
     monkeypatch.setenv("LOSH_REUSE", "0")
     with pytest.raises(RuntimeError, match="trains epoch 0"):
         run(tiny_data, finished)

@@ -1,6 +1,7 @@
 """The default through DVC, as `make run` runs it, on three clips and without the hub."""
 
 import json
+import re
 import sys
 
 import pytest
@@ -9,6 +10,8 @@ from fixtures.project_commands import call
 from fixtures.repository import default_params
 from fixtures.tiny_training import changed
 from project import clone
+
+BY_DVC = re.compile(r"Running stage|Stage '|> python|Updating lock|Reproducing|Ran exp|Experiment ")
 
 
 @pytest.mark.quick
@@ -29,6 +32,11 @@ def test_every_stage_runs_and_the_start_is_named(tmp_path, monkeypatch):
     assert json.loads((root / "metrics/eval/moving_shapes.json").read_text())["mean_iou"] > 0.1
     page = (root / "metrics/report/index.html").read_text()
     assert "warp_error_on_objects" in page and "fits_several_objects" in page
+    said = call(root, sys.executable, "-m", "dvc", "exp", "run", "-S", "evaluate.epoch=last")
+    ours = [line for line in said.splitlines() if line and not BY_DVC.match(line)]
+    assert "Running stage 'train'" not in said and len(ours) <= 8, ours
+    assert said.count("the last epoch") == 1, "a mark is printed once"
+    assert next(line for line in ours if "mean_iou" in line).startswith("moving_shapes test: ")
     words = "predict", "examples/shapes.mp4", "a red star", "--end", "4", "--masks", "masks"
     call(root, sys.executable, "-m", "losh.cli", *words, "--model", "data/model/model.safetensors")
     assert len([*(root / "masks").rglob("*.png")]) == 4

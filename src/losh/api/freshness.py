@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Iterator
-from contextlib import chdir, suppress
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +14,7 @@ from losh.core.params.no_effect import unread_keys
 from losh.core.reuse.dvc_files import locked_outs, locked_params, locked_stages, md5_of
 from losh.core.runtime.files import exists, is_dir, is_file, read_json
 from losh.core.runtime.hashes import sha256_of
-from losh.data.download.versions import SEEN, version_of
+from losh.data.download.versions import has_changed
 from losh.data.train_data import TrainingPart, artefact_files
 from losh.errors import UserError
 
@@ -123,12 +123,7 @@ def _has_digests(name: str, root: Path, known: dict[str, str], validates: bool) 
 
 def _require_same_source(params: Params, root: Path, name: str) -> None:
     """Refuse data whose source has changed since download read it. A missing one is no change."""
-    dataset, seen = params.datasets[name], root / "raw" / name / SEEN
-    if isinstance(dataset, MovingShapesParams) or not exists(seen):
-        return
-    read = read_json(seen, _COMMAND)["read"]
-    with chdir(root.absolute().parent):  # sources are relative to the project
-        now = version_of(name, dataset, Path(root.name, "sources"))
-    if not now.items() <= read.items():
+    dataset = params.datasets[name]
+    if not isinstance(dataset, MovingShapesParams) and has_changed(name, dataset, root):
         what = f"the files of {name} have changed since {root} was prepared"
         raise UserError(what, f"Run `{_COMMAND}`")

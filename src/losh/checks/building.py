@@ -90,9 +90,8 @@ def _build_model(params: Params, changed: Collection[str] = ()) -> list[str]:
     model = build_model(sections, params.pipeline)
     if sections != params.model and isinstance(model.base.backbone, NAMED_BACKBONES):
         model.base.backbone.origin = weights
-    notes = prepare_network(model, params)
-    if params.train.start.is_embedded:  # `train` says these, and no user has to act on them
-        notes = [x for x in notes if not x.startswith(("train: starts from", "train: newly"))]
+    # That stage prints its own lines, and leaves the notes and warnings to this one.
+    notes = [line for line in prepare_network(model, params) if not line.startswith("train:")]
     if sections.has_own_base:  # train also runs it: its layers may need a GPU
         config = model_config(params, params.frames.window)
         reloaded(model, config, resolve_in_repo(SCRATCH / "check"))

@@ -32,9 +32,11 @@ from losh.checks.named_files import (
 )
 from losh.checks.stage_needs import require_scored_model, require_settings
 from losh.core.configuration import print_notes, read_yaml
+from losh.core.dotted import edits
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.no_effect import unread_keys, unread_notes
 from losh.core.params.risks import risk_notes
+from losh.core.recipes import shipped_values
 from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, library_versions
 from losh.core.reuse.cache_users import note_checkout, note_experiment, require_writable_cache
 from losh.core.reuse.dvc_files import missing_params, project_params
@@ -152,10 +154,21 @@ def _note_changes(params: Params) -> None:
     """Warn of settings that may ruin the training, and name the changed keys without effect."""
     for note in risk_notes(params):
         print(f"warning: {note}")
-    if changed := tuple(f"{key}." for key in uncommitted_values("HEAD")):
+    if changed := tuple(f"{key}." for key in _own_changes()):
         unread = unread_keys(project_params())
         for note in unread_notes((key for key in unread if f"{key}.".startswith(changed)), unread):
             print(f"note: {note}")
+
+
+def _own_changes() -> set[str]:
+    """Return the uncommitted keys, without those that `losh recipe` took from a shipped recipe.
+
+    params.yaml does not name its recipe, so that is the nearest one, if the commit is not nearer.
+    """
+    changed, values = {*uncommitted_values("HEAD")}, project_params()
+    recipes = shipped_values() if changed else ()
+    others = ({key for key, _, _ in edits("", recipe, values)} for recipe in recipes)
+    return changed & min((changed, *others), key=len)
 
 
 def _note_other_torch(summary: Path = Path("metrics/train.json")) -> None:

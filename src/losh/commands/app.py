@@ -247,7 +247,9 @@ def score(
 
 @app.command()
 def summary(
-    brief: Annotated[bool, typer.Option("--brief", help="the main scores, on one screen")] = False,
+    brief: Annotated[
+        bool, typer.Option("--brief/--all", help="the main scores, or all with each stage's time")
+    ] = True,
 ) -> None:
     """Print the last run's scores and where its pictures are."""
     require_repository("losh summary")

@@ -19,6 +19,7 @@ from losh.inference.network import describe_training
 from losh.model_kinds import kind_of
 from losh.networks.losh.checkpoint import load_model, read_model_file
 from losh.networks.losh.files import FROZEN
+from losh.networks.losh.header import FALLBACK
 from losh.report.provenance import Provenance
 from losh.report.scores import numbers
 
@@ -29,9 +30,9 @@ TEXT = """---
 
 Given a video and a sentence, it masks the object that the sentence describes. LoSh's file format:
 
-    losh predict VIDEO "the man in the blue shirt" -o overlay.mp4 --model hf://{repository}
+    losh predict VIDEO "the {subject}" -o overlay.mp4 --model hf://{repository}
 
-{training}.
+{training}.{subjects}
 
 ## Parameters
 
@@ -96,12 +97,15 @@ def push_model(
         eval_results=results or None,
     )
     parameters = yaml.safe_dump({key: config[key] for key in ("model", "pipeline")})
+    subjects = [*config.get(FALLBACK, {}).get("subjects", ())]
     card = ModelCard(
         TEXT.format(
             about=about.to_yaml(),
             name=name,
             repository=repository,
             training=describe_training(config),
+            subject=subjects[0] if subjects else "man in the blue shirt",
+            subjects=f" Its subjects: {', '.join(subjects)}." if subjects else "",
             parameters=parameters,
         )
     )

@@ -1,17 +1,19 @@
 """`losh summary`, with which `make run` ends: the scores, and where to look next."""
 
 import json
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from tabulate import tabulate
 
 from losh.core.configuration import load_params
-from losh.core.params import Params
+from losh.core.params import FolderParams, Params
 from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.files import is_file
 from losh.core.runtime.git import text_at
 from losh.core.runtime.timing import read_records
+from losh.errors import UserError
 from losh.evaluate.main_scores import (
     BRIEF,
     GIVEN,
@@ -90,7 +92,7 @@ def print_summary(brief: bool = False) -> None:
         )
         for mark in marks_of(scores):
             print(f"These scores {mark}.")
-        if why := provenance.outdated(dataset):
+        if why := provenance.outdated(dataset) or _edited_folder(dataset, params):
             print(f"These are the scores of an earlier run: {why}. Run `dvc repro`.")
         splits, name = splits_of(scores), "earlier run" if why else model
         if GIVEN in scores:
@@ -127,7 +129,7 @@ def print_summary(brief: bool = False) -> None:
         _print_times()
     print("\nlook next:")
     if brief:
-        print(f"  {'losh summary':33}all scores")
+        print(f"  {'losh summary --all':33}all scores, and each stage's time")
     experiment = {f"dvc exp run -S {_change(params)}": "change a parameter; then `losh compare`"}
     has_samples = any(scores["samples"] for scores in recorded.values())
     places = {key: x for key, x in NEXT.items() if has_samples or not key.startswith("data/")}
@@ -136,6 +138,17 @@ def print_summary(brief: bool = False) -> None:
     page = Path("metrics/report/index.html")
     if page.is_file():
         print(f"\nthe whole report, to open in a browser: {page}")
+
+
+def _edited_folder(name: str, params: Params) -> str:
+    """Say if a user's folder was edited after its last run, which dvc.lock cannot show."""
+    if isinstance(dataset := params.datasets[name], FolderParams):
+        from losh.data.download.versions import has_changed  # imports OpenCV
+
+        with suppress(UserError, OSError):  # the stage check names the fault
+            if has_changed(name, dataset):
+                return f"the files of {name} have changed"
+    return ""
 
 
 def _print_times() -> None:

@@ -21,6 +21,7 @@ from losh.core.params.section import Section, refusal
 from losh.core.params.start import Start
 from losh.core.runtime import limits
 from losh.core.runtime.files import exists
+from losh.core.runtime.notes import follows_check
 from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError, first_line, reason
 from losh.migrations.parameters import translate
@@ -278,4 +279,5 @@ def _add_defaults(values: Any, section: type[Section]) -> None:
 
 @cache
 def _note_once(text: str) -> None:
-    print(f"note: {text}", file=sys.stderr)
+    if not follows_check():
+        print(f"note: {text}", file=sys.stderr)

@@ -120,6 +120,17 @@ def recipe_values(name: str, folder: Path = RECIPES) -> dict[str, Any]:
     return whole
 
 
+def shipped_values(folder: Path = RECIPES) -> list[dict[str, Any]]:
+    """Return the `recipe_values` of those of our recipes that can be read."""
+    found = []
+    with suppress(PermissionError):
+        for name, path in recipe_files(folder).items():
+            if name in FIRST or path.parent != folder:
+                with suppress(UserError):  # a fault in a recipe does not matter now
+                    found.append(recipe_values(name, folder))
+    return found
+
+
 def keep_copy(file: Path) -> Path:
     """Copy NAME.yaml to NAME.previous.yaml, with a number where that exists; return the copy."""
     previous = file.with_stem(f"{file.stem}.previous")

@@ -15,4 +15,4 @@ def write_candidates(name: str, params: Params, scratch: Path, root: Path = Path
 def _nothing(name: str, params: Params, root: Path, scratch: Path) -> None:
     """Write the stage's output for a run without a zero-shot model."""
     write_json(root / "candidates" / name / "index.json", {"model": None})
-    print("find_candidates: nothing to do, as this run has no zero-shot model")
+    print(f"find_candidates: nothing to do for {name}, as this run has no zero-shot model")

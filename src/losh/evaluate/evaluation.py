@@ -20,6 +20,7 @@ from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import prune
+from losh.core.runtime.progress import without_status
 from losh.core.runtime.ranks import require_shared_folder
 from losh.core.stage.entry import scratch_of
 from losh.errors import UserError
@@ -194,7 +195,7 @@ def score_untrained(
 ) -> Untrained:
     """Score a training's start or a model's part, without outputs; experiments share the work."""
     title = f"by {request.job.part} alone" if request.job.part else "before training"
-    with without_outputs(data) as plain:
+    with without_outputs(data) as plain, without_status():
         return Untrained(predict_and_score(plain, request, expressions, title)[1])
 
 

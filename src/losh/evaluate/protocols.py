@@ -76,7 +76,8 @@ class AnnotatedFrames(Protocol):
         """See Protocol."""
         samples, left_out = build_samples(setup.store, expressions, train=False)
         reasons = (f"; {n} expressions left out: {why}" for why, n in sorted(left_out.items()))
-        _say(setup, f"{title}: {len(samples)} samples{''.join(reasons)}")
+        if left_out:
+            _say(setup, f"{title}: {len(samples)} samples{''.join(reasons)}")
         return score_samples(setup, samples) if samples else Result()
 
 
@@ -102,8 +103,8 @@ class WholeVideos(Protocol):
     def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol."""
         rows, lost = self.wanted(setup, expressions), ~expressions["video"].isin(setup.store.videos)
-        missing = f"; {lost.sum()} left out: video not extracted" if lost.any() else ""
-        _say(setup, f"{title}: {len(rows)} expressions{missing}")
+        if count := lost.sum():
+            _say(setup, f"{title}: {len(rows)} expressions; {count} left out: video not extracted")
         return self.scorer(setup, rows) if len(rows) else Result()
 
 

@@ -12,6 +12,7 @@ import pandas as pd
 
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import write_csv, write_json
+from losh.core.runtime.notes import follows_check
 from losh.core.runtime.spreadsheets import write_table
 from losh.data.sample_digest import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
@@ -82,7 +83,7 @@ def write_result(setup: DatasetSetup, result: Result, metrics: Path) -> dict[str
         print(
             f"evaluate: wrote the scores of {len(overlaps)} samples to {metrics}/eval/{name}.json"
         )
-    for mark in marks_of(summary):
+    for mark in () if follows_check() else marks_of(summary):  # the stage report prints them
         print(f"note: the scores of {name} {mark}")
     return summary
 

@@ -218,7 +218,9 @@ class ModelSetup(DatasetSetup):
     def progress(self, unit: str, total: int, done: int = 0) -> Progress:
         """Return a bar that only the main process shows."""
         title, hidden = f"evaluate {self.store.index['name']}", not self.processes.is_main
-        return Progress(desc=title, total=total, initial=done, unit=unit, disable=hidden)
+        return Progress(
+            desc=title, total=total, initial=done, unit=unit, disable=hidden, leave=False
+        )
 
     def named_streams(self, masks: list[Rle]) -> dict[str, Rle]:
         """Name the streams' masks for pictures; empty without pictures, and with one stream."""

@@ -14,6 +14,7 @@ from losh.core.media.decoding import NOTHING
 from losh.core.media.j_and_f import JF
 from losh.core.media.overlap import Overlap
 from losh.core.runtime.files import atomic_write
+from losh.core.runtime.progress import say_status
 from losh.evaluate.davis import mean_scores
 from losh.evaluate.diagnostics import diagnostic_scores
 from losh.evaluate.instances import object_scores, plural_sentences
@@ -49,7 +50,7 @@ def score_youtube_vos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
         for path in parts:
             path.unlink()
         if 0 < len(scored) < len(result.rows):
-            print(f"{len(scored)} of {len(result.rows)} expressions have public masks")
+            say_status(f"{len(scored)} of {len(result.rows)} expressions have public masks")
     by_split = {
         split: _metrics([row for row in scored if row.split == split])
         for split in sorted({row.split for row in scored})
@@ -116,7 +117,7 @@ def _object_marks(setup: ModelSetup, rows: list[ExpressionRow]) -> dict[str, str
         if not any(row.instance in seen for seen in videos[row.video]["instances"].values())
     ]
     for row in lost if setup.processes.is_main else ():
-        print(f"note: object {row.instance} of {row.video} has no pixel: {row.text!r}")
+        say_status(f"note: object {row.instance} of {row.video} has no pixel: {row.text!r}")
     if lost:
         marks[NO_OBJECT] = ", ".join(dict.fromkeys(f"{x.video} {x.instance}" for x in lost))
     return marks

@@ -175,10 +175,10 @@ def write_stage_page(params: Params) -> None:
     if params.trial:
         print_estimate(without_trial(), read_records())
         return
-    print(f"report: wrote {PAGE}")
     for name in evaluated_datasets(params):
         for line in closing_lines(name):
             print(line)
+    print(f"report: wrote {PAGE}")
 
 
 def evaluated_datasets(params: Params, root: Path = Path()) -> list[str]:

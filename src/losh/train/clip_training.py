@@ -13,6 +13,7 @@ from losh.core.media.overlap import Overlap
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
 from losh.core.runtime.distributed import Processes, stall_limit
+from losh.core.runtime.notes import follows_check
 from losh.core.runtime.precision import pick_precision
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import Batch, make_batch, micro_batches
@@ -56,6 +57,7 @@ class ClipTraining(TrainingTask):
         notes = [f"{n} expressions left out: {why}" for why, n in sorted(samples.left_out.items())]
         notes += _validation_notes(self.held_out_videos, params, root)
         self.model, of_weights = initial_network(params)
+        of_weights = [x for x in of_weights if x.startswith("train:") or not follows_check()]
         self.notes = [*(f"train: {note}" for note in notes), *of_weights]
         self.config = model_config(params, len(self.trained[0].window))
         self._learnt_before = learnt_by(start_file(params))

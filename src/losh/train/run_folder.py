@@ -104,7 +104,8 @@ class RunFolder:
                 "Lower train.learning_rate, set train.on_error to skip, or remove that folder",
             )
         if processes.is_main and state.epoch == self._options.epochs:
-            say_reused("train", f"the finished training in {self.path}")
+            again = "To recompute: `LOSH_REUSE=0 dvc repro -f -s train`"
+            say_reused("train", f"the finished training in {self.path}. {again}")
 
     def export(self, state: TrainingState, out: Path) -> None:
         """Link the best, the last and the kept model files into `out`."""

@@ -171,10 +171,10 @@ def test_more_neighbours_compute_only_the_missing_pairs(run):
     assert store.has("dense", 3, 1) and store.has("dense", 0, 1) and not store.has("dense", 0, 3)
 
 
-def test_a_reuse_names_the_variable_that_computes_again(run, capsys, monkeypatch):
+def test_a_reuse_is_said_and_a_variable_computes_again(run, capsys, monkeypatch):
     run()
     assert "reused" not in capsys.readouterr().out
     run()
-    assert "`LOSH_REUSE=0 dvc repro -f -s compute_flow@toy`" in capsys.readouterr().out
+    assert f"compute_flow@toy: reused {ALL} of {ALL} frame pairs\n" in capsys.readouterr().out
     monkeypatch.setenv("LOSH_REUSE", "0")
     assert run()[0].pairs == ALL

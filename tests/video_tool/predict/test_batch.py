@@ -172,6 +172,11 @@ def test_a_part_replaces_only_its_own_frames_and_sentences(command, monkeypatch,
     np.testing.assert_equal(dataset_masks(Path(video).stem), wanted)
 
 
+def test_one_clip_needs_its_name_in_no_other_output(command):
+    command("clips/walk.mp4 ring --masks 'm/{video}' -o drawn.mp4")
+    assert Path("drawn.mp4").is_file() and len([*Path("m/walk").glob("*.png")]) == 3
+
+
 def test_parts_add_up(command):
     for words in ("ring shy --start 1 --end 2", "shy ring --start 2", "ring shy --end 1"):
         command(f"clips/walk.mp4 {words} --dataset d")

@@ -242,6 +242,13 @@ def test_losh_score_gives_the_stages_scores_and_searches_nothing_again(study, mo
     assert table.index[0][0] == "data/model/model.safetensors"
 
 
+def test_the_card_names_the_subjects_and_shows_one(study, tmp_path):
+    with chdir(study[0]):
+        main(["push-model", "me/head", "--licence", "mit", "--dry-run", str(tmp_path)])
+    card = (tmp_path / "README.md").read_text()
+    assert "subjects: disc, square" in card and 'VIDEO "the disc"' in card
+
+
 def test_summary_and_report_say_where_training_helped(study, capsys):
     with chdir(study[0]):
         print_summary()
@@ -250,7 +257,9 @@ def test_summary_and_report_say_where_training_helped(study, capsys):
     assert "Training did not help for disc: losh_sam2 answers" in said
     section = DatasetSection(NAME, study[0], {})
     assert [row[-1] for row in section.subjects.rows] == ["losh_sam2", "head"]
-    assert [row[-2] for row in section.subjects.rows] == ["1 + 1"] * 2
+    recorded = json.loads((study[0] / "data/evaluate" / NAME / "subjects.json").read_text())
+    choices = [one["choice"] for one in recorded["subjects"]]
+    assert [(one["paired_clips"], one["unpaired_clips"]) for one in choices] == [(1, 1)] * 2
     assert [len(case.tiles) for case in section.subject_cases] == [3, 3]
 
 

@@ -415,6 +415,5 @@ def must_recompute() -> bool:
 
 
 def say_reused(stage: str, what: str) -> None:
-    """Report a reuse, with the command that recomputes; `stage` is its name in DVC."""
-    command = f"LOSH_REUSE=0 dvc repro -f -s {stage}"
-    say_status(f"{stage}: reused {what}. To recompute: `{command}`")
+    """Report a reuse; `stage` is its name in DVC."""
+    say_status(f"{stage}: reused {what}")

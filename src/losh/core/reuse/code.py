@@ -29,7 +29,7 @@ NOT_DIGESTED = {
     *(f"core/reuse/{name}" for name in os.listdir(dirname(__file__))),
     *(f"core/runtime/{name}.py" for name in ("git", "locks", "plugin", "progress", "timing")),
     *("core/runtime/limits.py", "core/runtime/user_files.py", "core/stage/recovery_hints.py"),
-    *("errors.py", "core/dotted.py"),
+    *("errors.py", "core/dotted.py", "core/runtime/notes.py"),
     *_SCHEMA,
 }
 """They track, lock, report or list names. What one only passes on counts where it is defined."""

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from losh.core.runtime.cgroups import core_quota, memory_quota
 from losh.core.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
+from losh.core.runtime.notes import follows_check
 from losh.errors import OPENCV_ADVICE, UserError
 
 if TYPE_CHECKING:
@@ -94,7 +95,8 @@ def pick_device(local_rank: int = 0) -> "torch.device":
 
 @functools.cache
 def _warn_of_driver() -> None:
-    if multiprocessing.parent_process() is None and (problem := driver_problem()):
+    is_first = multiprocessing.parent_process() is None and not follows_check()
+    if is_first and (problem := driver_problem()):
         print(f"warning: the CPU is used: {problem}", file=sys.stderr)
 
 

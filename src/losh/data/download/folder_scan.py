@@ -72,7 +72,8 @@ def _scan_all(
     scanned = {video: _from_json(x) for video, file in files.items() if (x := read_item(file))}
     jobs = [job for job in media.items() if job[0] not in scanned]
     with map_items(partial(_scan, root), jobs) as results:
-        bar = Progress(results, total=len(jobs), desc=f"check {root.name}", unit="video")
+        title = f"check {root.name}"
+        bar = Progress(results, total=len(jobs), desc=title, unit="video", disable=not jobs)
         for (video, _), one in zip(jobs, bar, strict=True):
             scanned[video] = one
             if files and not one.faults:

@@ -173,7 +173,7 @@ def _take_published(
             f"datasets names it{f'. {found.found()}' if found else ''}",
             f"Put its train split there, or take {name} out of train.datasets",
         )
-    print(report.text(), end="")
+    say_status(report.text().rstrip())
     media = {"media": "linked"} | ({} if owner == name else {"files_of": owner})
     return _Taken(reader, report.videos, media | report.as_json(), report.text())
 
@@ -354,7 +354,7 @@ def _take_folder(name: str, params: FolderParams, scope: Scope) -> _Taken:
     checked = require_faultless(source, SCRATCH / "download" / name)
     reader = FolderReader(name, "folder", source, checked.record())
     text = "\n".join(checked.lines()) + "\n"
-    print(f"{name}: {text}", end="")
+    say_status(f"{name}: {text.rstrip()}")
     dataset = {
         "media": "linked",
         "complete": True,

@@ -5,10 +5,12 @@ or be absent from a clone that has pulled the outputs. So `check` writes a versi
 data/inputs/sources/<name>.json, on which download depends.
 """
 
+from contextlib import chdir
 from pathlib import Path
 
 from losh.core.params import FolderParams, PairsParams, PublishedParams
 from losh.core.reuse.digests import files_below, remembered
+from losh.core.runtime.files import exists, read_json
 from losh.core.runtime.progress import Progress
 from losh.data.datasets.discovery import Discovery, discover
 from losh.data.datasets.reader import reader_class
@@ -63,6 +65,15 @@ def version_of(name: str, params: WithFiles, sources: Path = SOURCES) -> Version
                 bar = Progress(files, f"read {name}", unit="file", leave=False, delay=2)
                 version[place] = digests.of(bar)
     return version
+
+
+def has_changed(name: str, params: WithFiles, root: Path = Path("data")) -> bool:
+    """Whether a dataset's files differ from those that download read. A missing source does not."""
+    if not exists(seen := root / "raw" / name / SEEN):
+        return False
+    read = read_json(seen, f"dvc repro download@{name}")["read"]
+    with chdir(root.absolute().parent):  # sources are relative to the project
+        return not version_of(name, params, Path(root.name, "sources")).items() <= read.items()
 
 
 def _given_files(found: Discovery) -> list[tuple[str, str]]:

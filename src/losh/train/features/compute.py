@@ -91,7 +91,7 @@ def compute_features(
     shutil.rmtree(out, ignore_errors=True)
     index: dict[str, Any] = {"recipes": wanted, "videos": {}, "sentences": []}
     if not wanted:
-        print("compute_features: nothing to do, as this run caches no frozen encoder")
+        print(f"compute_features: nothing to do for {name}, as this run caches no frozen encoder")
     if asked == "auto":
         index["cache_precision"] = params.train.cache_precision
         print(f"features {name}: train.cache_precision auto is {index['cache_precision']} here")

@@ -56,7 +56,8 @@ def run_predict(
         print(f"the {count} pictures are read as one video; if they are unrelated, add --stills")
     request = as_entry(request)
     if any(NAME in str(path) for path in files.requested().values()):
-        request = replace(request, files=for_video(request.files, name_of(request.path)))
+        named = for_video(request.files, name_of(request.path), is_alone=True)
+        request = replace(request, files=named)
     with keeping_corrections(request):
         session.predict(request).show()
     written = (str(path) for _, path, _ in request.files.each(request.sentences))

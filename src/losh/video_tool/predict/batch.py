@@ -157,13 +157,19 @@ def _flat(files: OutputPaths) -> OutputPaths:
     return replace(files, **paths)  # type: ignore[arg-type]
 
 
-def for_video(files: OutputPaths, name: str) -> OutputPaths:
-    """Return one video's outputs: its name replaces NAME, or is a folder within a folder."""
+def for_video(files: OutputPaths, name: str, is_alone: bool = False) -> OutputPaths:
+    """Return one video's outputs: its name replaces NAME, or is a folder within a folder.
+
+    Args:
+        is_alone: whether the command has no other video, so that a file needs no NAME.
+    """
     paths = {}
     for option, path in files.requested().items():
         if option in ("--dataset", *files.shared):
             continue
         if NAME not in str(path) and not KINDS[option].is_folder(path):
+            if is_alone:
+                continue
             example = path.with_suffix("") / f"{NAME}{path.suffix}"
             raise UserError(
                 f"{option} {path} is one file for several videos",

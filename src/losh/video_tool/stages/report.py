@@ -28,7 +28,7 @@ def read_subject_table(evaluated: Path) -> SubjectTable:
         ]
         for one in subjects
     ]
-    header = ["J&F by subject", "labelled", *splits, "gain", "clips", "answered by"]
+    header = ["J&F by subject", "labelled", *splits, "gain", "answered by"]
     notes = _notes(subjects)
     if counts := record.get("compared_videos"):
         notes.append(
@@ -47,11 +47,10 @@ def _both(scores: dict[str, float] | None) -> str:
 
 def _choice_cells(choice: dict[str, Any] | None) -> list[str]:
     if choice is None:
-        return ["-", "-", "losh_sam2 (not in training)"]
-    gain, paired = choice.get("gain"), choice.get("paired_clips")
+        return ["-", "losh_sam2 (not in training)"]
+    gain = choice.get("gain")
     return [
         "-" if gain is None else f"{gain:+.3f}",
-        "-" if paired is None else f"{paired} + {choice['unpaired_clips']}",
         ("head" if choice["uses_head"] else "losh_sam2") + " *" * (not choice["held_out"]),
     ]
 
@@ -59,12 +58,9 @@ def _choice_cells(choice: dict[str, Any] | None) -> list[str]:
 def _notes(subjects: list[dict[str, Any]]) -> list[str]:
     choices = {one["name"]: one["choice"] for one in subjects if one["choice"]}
     notes = [
-        "losh_sam2 / the trained head, on the same frames. Labelled: training frames that show it.",
-        f"Gain: the head's lead in J&F. The head answers unless that is below {-MARGIN}.",
-        "It is estimated from the subject's validation and training clips, and the other subjects.",
+        "Scores: losh_sam2 / the trained head. Labelled: training frames that show the subject.",
+        f"Gain: the head's estimated lead outside test. It answers unless that is below {-MARGIN}.",
     ]
-    if any(choice.get("paired_clips") is not None for choice in choices.values()):
-        notes.append("Clips: the choice rests on those that both models masked + that one masked.")
     if not all(choice["held_out"] for choice in choices.values()):
         notes.append("* No held-out clip has it, so the choice rests on an estimate.")
     if worse := [name for name, choice in choices.items() if not choice["uses_head"]]:
@@ -82,7 +78,6 @@ def _is_close(choice: dict[str, Any]) -> bool:
 
 
 def _advice(label: dict[str, list[dict[str, Any]]]) -> list[str]:
-    subjects = ", ".join(f"{one['name']} ({one['j_and_f']:.2f})" for one in label["subjects"])
-    clips = ", ".join(f"{one['name']} ({one['j_and_f']:.2f})" for one in label["clips"])
+    subjects, clips = (", ".join(one["name"] for one in label[x]) for x in ("subjects", "clips"))
     notes = [f"More labels would help most for: {subjects}."] if subjects else []
     return notes + ([f"Label footage like that of: {clips}."] if clips else [])

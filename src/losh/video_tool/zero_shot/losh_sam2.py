@@ -4,7 +4,7 @@ import sys
 from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar
 
-from losh.core.media.videos import Video
+from losh.core.media.videos import StoredVideo, Video
 from losh.core.params.zero_shot import ChoiceRule
 from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.hub import model_size
@@ -46,7 +46,7 @@ class LoshSam2(CandidateModel):
         if isinstance(chooser, TrainedChooser):
             chooser.loaded()  # a wrong file is refused before the search
         frames = self.key_frames(video)
-        if len(frames) < video.count:
+        if len(frames) < video.count and not isinstance(video, StoredVideo):  # a stage has many
             print(
                 f"note: searching {len(frames)} of {video.count} frames. For more, raise "
                 "zero_shot.key_frames in params.yaml, or --key-frames of `losh predict`",
