@@ -16,6 +16,7 @@ from losh.evaluate.main_scores import main_scores
 
 JF = {"j_and_f": 0.5, "j": 0.4, "f": 0.6}
 IOU = {"mean_iou": 0.7, "overall_iou": 0.6}
+VALID_U, TEST = ({"scored_samples": {split: "9 samples"}} for split in ("valid_u", "test"))
 DEFAULT = json.loads((ROOT / "metrics/eval/moving_shapes.json").read_text())
 
 
@@ -25,8 +26,8 @@ DEFAULT = json.loads((ROOT / "metrics/eval/moving_shapes.json").read_text())
         (JF | {"sets": {"a": JF}, "untrained": JF}, JF),
         ({"test": IOU | JF, "untrained": {"test": JF}}, {"test": IOU | {"j_and_f": 0.5}}),
         ({"per_expression": {"mean": JF, "first": IOU}}, {"per_expression": JF}),
-        (JF | {"scored_samples": {"valid_u": "9 samples"}}, JF | {"split": "valid_u"}),
-        ({"test": JF, "scored_samples": {"test": "9 samples"}}, {"test": JF}),
+        (JF | VALID_U, JF | VALID_U | {"split": "valid_u"}),
+        ({"test": JF} | TEST, {"test": JF} | TEST),
         ({"samples": 0, "scored_samples": {}}, {}),
     ],
 )
@@ -58,4 +59,5 @@ def test_the_manuals_commands_print_three_scores(tmp_path, monkeypatch, capsys):
     leave(0.5)
     names = [f"main.a.{key}" for key in ("map_all_queries", "mean_iou", "overall_iou")]
     assert [line.split()[1] for line in printed("metrics diff")[1:]] == names
-    assert printed("exp show", "--csv")[0].split(",") == ["Experiment", *names, "main.a.split"]
+    about = "main.a.scored_samples.test", "main.a.split"
+    assert printed("exp show", "--csv")[0].split(",") == ["Experiment", *names, *about]

@@ -12,6 +12,8 @@ from fixtures.tiny_training import store_dataset, tiny_raw
 from losh.cli import main
 from losh.core.configuration import check_params
 from losh.core.params import FolderParams
+from losh.core.runtime.progress import without_status
+from losh.data.download import download
 from losh.data.download.check_folder import check_folder
 from losh.data.train_data import TrainingPart
 from losh.data.validation import held_out_videos
@@ -69,6 +71,16 @@ def test_one_filled_cell_serves_a_video_and_an_unnamed_video_stands_alone():
 def test_a_slip_is_one_fault_with_both_lines(rows, named):
     (fault,) = check(*rows).faults
     assert all(word in fault.text() for word in ("expressions.csv:3", "line 2", *named))
+
+
+@pytest.mark.parametrize(("column", "count"), [("Recording ID", 1), ("comment", 0)])
+def test_a_command_notes_only_an_ignored_column_that_may_mean_it(column, count, capsys):
+    folder(["a"])
+    write_rows(SOURCE, HEADER.replace("recording", column), "a,x,1,test,day")
+    with without_status():
+        download("d", FolderParams(kind="folder"), Path("raw"))
+    said = capsys.readouterr()
+    assert len(said.out.splitlines()) == said.out.count("ignored") == count and not said.err
 
 
 @pytest.mark.integration

@@ -81,7 +81,7 @@ def _try_flow(params: Params) -> list[str]:
 def _build_model(params: Params, changed: Collection[str] = ()) -> list[str]:
     from losh.networks.backbones.weights import NAMED_BACKBONES
     from losh.networks.losh.checkpoint import build_model, without_backbone_weights
-    from losh.train.building import model_config, prepare_network
+    from losh.train.building import is_early, model_config, prepare_network
     from losh.train.own_base import own_encoder_notes, reloaded
 
     sections, weights = params.model, params.model.backbone.checkpoint
@@ -90,8 +90,7 @@ def _build_model(params: Params, changed: Collection[str] = ()) -> list[str]:
     model = build_model(sections, params.pipeline)
     if sections != params.model and isinstance(model.base.backbone, NAMED_BACKBONES):
         model.base.backbone.origin = weights
-    # That stage prints its own lines, and leaves the notes and warnings to this one.
-    notes = [line for line in prepare_network(model, params) if not line.startswith("train:")]
+    notes = [*filter(is_early, prepare_network(model, params))]  # `train` prints the others
     if sections.has_own_base:  # train also runs it: its layers may need a GPU
         config = model_config(params, params.frames.window)
         reloaded(model, config, resolve_in_repo(SCRATCH / "check"))

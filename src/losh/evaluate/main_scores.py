@@ -73,6 +73,6 @@ def main_scores(dataset: str, scores: dict[str, Any]) -> dict[str, Any]:
     keys = main_keys(parts.values())
     rows = {name: {key: row[key] for key in keys if key in row} for name, row in parts.items()}
     whole = rows.pop("") | {key: scores[key] for key in MARKS if key in scores}
-    whole |= {SCORED: scores[SCORED]} if SCORED in scores else {}  # a diff shows edited labels
+    whole |= {SCORED: scores[SCORED]} if scores.get(SCORED) else {}  # a diff shows edited labels
     whole |= {"split": split} if (split := sole_split(scores)) else {}
     return {"main": {dataset: whole | {name: row for name, row in rows.items() if row}}}

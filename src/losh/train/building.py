@@ -82,6 +82,11 @@ def prepare_network(network: LoSh, params: Params, keeps_fitting: bool = False) 
     return notes + frozen_warnings(network, params, fresh)
 
 
+def is_early(note: str) -> bool:
+    """Whether a user may have to act on a note of `prepare_network`, so that `check` prints it."""
+    return not note.startswith(("train: starts from", "train: from ", "train: newly"))
+
+
 def model_config(params: Params, window: int) -> dict[str, Any]:
     """Return what a model file says of its network and of its input, which has `window` frames."""
     return {

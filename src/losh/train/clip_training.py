@@ -27,7 +27,14 @@ from losh.networks.losh.checkpoint import save_model
 from losh.networks.losh.header import learnt_by, learnt_entry
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import size_of
-from losh.train.building import clips_maker, initial_network, input_size, model_config, read_samples
+from losh.train.building import (
+    clips_maker,
+    initial_network,
+    input_size,
+    is_early,
+    model_config,
+    read_samples,
+)
 from losh.train.criterion import Counts, Criterion, learns_absence
 from losh.train.inputs import footage_of, read_sentences, text_cache
 from losh.train.own_base import try_saved_model
@@ -57,7 +64,7 @@ class ClipTraining(TrainingTask):
         notes = [f"{n} expressions left out: {why}" for why, n in sorted(samples.left_out.items())]
         notes += _validation_notes(self.held_out_videos, params, root)
         self.model, of_weights = initial_network(params)
-        of_weights = [x for x in of_weights if x.startswith("train:") or not follows_check()]
+        of_weights = [x for x in of_weights if not (is_early(x) and follows_check())]
         self.notes = [*(f"train: {note}" for note in notes), *of_weights]
         self.config = model_config(params, len(self.trained[0].window))
         self._learnt_before = learnt_by(start_file(params))

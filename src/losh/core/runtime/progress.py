@@ -1,7 +1,7 @@
 """Progress: a bar on a terminal, an occasional line in a log."""
 
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar, copy_context
 from io import StringIO
@@ -51,10 +51,10 @@ def without_status() -> Iterator[None]:
         _IN_A_STAGE.reset(token)
 
 
-def say_status(line: str) -> None:
-    """Print what a stage has done, unless this thread is `without_status`."""
-    if _IN_A_STAGE.get():
-        print(line, flush=True)
+def say_status(line: str, at_least: Sequence[str] = ()) -> None:
+    """Print what a stage has done; if this thread is `without_status`, only `at_least`."""
+    for text in [line] if _IN_A_STAGE.get() else at_least:
+        print(text, flush=True)
 
 
 class Progress(tqdm):

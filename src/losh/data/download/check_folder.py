@@ -89,6 +89,8 @@ class Checked:
     faults: list[Fault] = field(default_factory=list)
     notes: list[Fault] = field(default_factory=list)
     """Things to know that are not faults."""
+    cautions: list[Fault] = field(default_factory=list)
+    """Those of the notes by which scores or their intervals may be too good."""
     videos: dict[str, Inspected] = field(default_factory=dict)
     splits: dict[str, str] = field(default_factory=dict)
     """Video -> its split."""
@@ -209,7 +211,8 @@ def _find_copies(scanned: dict[str, Scanned], drawn: set[str], checked: Checked)
     advice = "put both in one split, or remove one"
     checked.faults += [named(pair, "shows", advice) for pair in sorted(sure)]
     unsure = [pair for pair in similar if pair not in sure]
-    checked.notes += [named(pair, "may show", f"if so, {advice}") for pair in unsure[:_LISTED]]
+    checked.notes += (notes := [named(x, "may show", f"if so, {advice}") for x in unsure[:_LISTED]])
+    checked.cautions += notes[:1]
     if len(unsure) > _LISTED:
         what = f"has {_number(len(unsure) - _LISTED, 'more such pair')}, as a fixed camera gives"
         checked.notes.append(Fault(VIDEOS, 0, what))
@@ -229,7 +232,9 @@ def _read_rows(root: Path, checked: Checked, videos: Collection[str] = ()) -> li
     used = (*known, _SET) if table.columns.count(_SET) < 2 else known
     if others := [excerpt(name) for name in table.columns if name not in used]:
         what = f"has columns that are ignored: {', '.join(others)} (used: {', '.join(used)})"
-        checked.notes.append(Fault(TABLE, 0, what))
+        checked.notes.append(note := Fault(TABLE, 0, what))
+        if difflib.get_close_matches(RECORDING, {*table.columns} - {*used}):
+            checked.cautions.append(note)
     rows = []
     for line, cells in table.records():
         cells["split"] = SPLIT_NAMES.get(cells["split"].lower(), cells["split"])

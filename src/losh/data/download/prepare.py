@@ -354,7 +354,7 @@ def _take_folder(name: str, params: FolderParams, scope: Scope) -> _Taken:
     checked = require_faultless(source, SCRATCH / "download" / name)
     reader = FolderReader(name, "folder", source, checked.record())
     text = "\n".join(checked.lines()) + "\n"
-    say_status(f"{name}: {text.rstrip()}")
+    say_status(f"{name}: {text.rstrip()}", [f"note: {one.text()}" for one in checked.cautions])
     dataset = {
         "media": "linked",
         "complete": True,
