@@ -68,7 +68,7 @@ def run(root: Path, line: str) -> str:
 
 
 def test_the_readme_has_the_pages_commands_for_the_table():
-    table = commands(PAGE.split("\n## 4.")[1])[:3]
+    table = commands(PAGE.split("\n## 5.")[1])[:3]
     assert "--rows pretrained " in table[1] and table == [
         *filter(ON_OWN_CLIPS.search, commands(README))
     ]
@@ -99,6 +99,9 @@ def test_the_page_leads_from_clips_to_masks_and_a_table(tmp_path):
     assert (root / "overlays/walk.mp4").stat().st_size > 1000 and (root / "sheet.png").is_file()
     assert "J&F by subject" in said["losh summary"]
     assert any("ran 5 experiments" in output for output in said.values())
+    (scoring,) = (line for line in said if line.startswith("losh score"))
+    (row,) = re.findall(r"`(--model ablation-\S+)`", PAGE)
+    run(root, f"{scoring} {row}")
     scores = csv.DictReader((root / "models.csv").read_text().splitlines())
     by_command = {
         x["model"]: x["j_and_f"] for x in scores if (x["by"], x["split"]) == ("all", "test")

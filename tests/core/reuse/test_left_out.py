@@ -45,8 +45,8 @@ def write(file, text):
 def left_out():
     """Return each place in the project with a stage that does not watch it, unless it is named."""
     page = (ROOT / "docs/reference/reuse.md").read_text()
-    table = page.split("| not noticed |")[1].split("\n\n")[0]
-    named = {name for row in table.splitlines() for name in re.findall("`(.+?)`", row)}
+    section = page.split("## Changes that go unnoticed")[1].split("\n## ")[0]
+    named = {name for row in section.splitlines() for name in re.findall("`(.+?)`", row)}
     if "NOT_DIGESTED" in named:
         named |= {f"src/losh/{name}" for name in code.NOT_DIGESTED}
     with pytest.MonkeyPatch.context() as patch:  # not this machine's folders
