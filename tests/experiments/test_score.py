@@ -56,10 +56,12 @@ def test_it_changes_no_file_of_a_project_and_stores_no_training_video(untrained)
 
 def test_it_passes_on_what_a_stage_notes_but_not_its_status(untrained, capsys):
     make_squares(folder := Path("train"), *ROWS)  # as a stage is named
+    table = folder / "expressions.csv"
+    table.write_text(table.read_text().replace(",set\n", ",recordings\n"))
     for _ in range(2):
         command(untrained, folder=folder)
     lines = capsys.readouterr().err.splitlines()
-    assert any(line.startswith("train: ") for line in lines)
+    assert any("ignored: 'recordings'" in line for line in lines) and "0 faults" not in str(lines)
     assert not [
         x for x in lines if "dvc repro" in x or x.startswith(("extract_frames", "parse_text"))
     ]
