@@ -7,6 +7,7 @@
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 import pandas as pd
 
@@ -19,6 +20,7 @@ from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import prune
+from losh.core.runtime.progress import without_status
 from losh.core.runtime.ranks import require_shared_folder
 from losh.core.stage.entry import scratch_of
 from losh.errors import UserError
@@ -176,6 +178,9 @@ def score(
         kept_masks: how many videos or batches this process did not predict, for the message.
     """
     result = protocol.score_dataset(setup, table, f"{setup.name} {title}".strip())
+    if "recording" in table:  # not kept with the scores, since it only decides their intervals
+        named = dict(zip(table["video"], map(quote, table["recording"]), strict=True))
+        result.rows = [replace(row, sources=named[row.video] or None) for row in result.rows]
     shares = setup.processes.gather((setup.finished.files, setup.finished.reused, kept_masks))
     if setup.processes.is_main:
         files, scores, masks = zip(*shares, strict=True)
@@ -190,7 +195,7 @@ def score_untrained(
 ) -> Untrained:
     """Score a training's start or a model's part, without outputs; experiments share the work."""
     title = f"by {request.job.part} alone" if request.job.part else "before training"
-    with without_outputs(data) as plain:
+    with without_outputs(data) as plain, without_status():
         return Untrained(predict_and_score(plain, request, expressions, title)[1])
 
 

@@ -172,6 +172,11 @@ def test_a_part_replaces_only_its_own_frames_and_sentences(command, monkeypatch,
     np.testing.assert_equal(dataset_masks(Path(video).stem), wanted)
 
 
+def test_one_clip_needs_its_name_in_no_other_output(command):
+    command("clips/walk.mp4 ring --masks 'm/{video}' -o drawn.mp4")
+    assert Path("drawn.mp4").is_file() and len([*Path("m/walk").glob("*.png")]) == 3
+
+
 def test_parts_add_up(command):
     for words in ("ring shy --start 1 --end 2", "shy ring --start 2", "ring shy --end 1"):
         command(f"clips/walk.mp4 {words} --dataset d")
@@ -189,6 +194,14 @@ def test_a_part_leaves_edited_masks_protected_and_joins_a_group(command):
     wanted["both"][2] = known_mask("box", SIZE, 2)
     np.testing.assert_equal(dataset_masks(), wanted)
     assert "was edited" in command("clips/walk.mp4 ring --dataset d", 1).err
+
+
+def test_a_new_sentence_gets_the_recording_of_its_video(command):
+    command("clips/walk.mp4 ring --dataset d")
+    header, row = (table := Path("d/expressions.csv")).read_text().splitlines()
+    table.write_text(f"{header},recording\n{row},Monday\n")
+    command("clips/walk.mp4 box --dataset d")
+    assert [row.split(",")[-1] for row in table.read_text().splitlines()[1:]] == ["Monday"] * 2
 
 
 def test_a_name_that_the_table_cannot_hold_is_refused_before_any_work(command, scripted):

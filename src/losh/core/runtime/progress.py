@@ -1,7 +1,7 @@
 """Progress: a bar on a terminal, an occasional line in a log."""
 
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar, copy_context
 from io import StringIO
@@ -43,7 +43,7 @@ def announcing() -> Iterator[None]:
 
 @contextmanager
 def without_status() -> Iterator[None]:
-    """Run a stage's code for a command, to which the stage's paths and advice do not apply."""
+    """Run a stage's code for a command or a side result, without its status and finished bars."""
     token = _IN_A_STAGE.set(False)
     try:
         yield
@@ -51,23 +51,24 @@ def without_status() -> Iterator[None]:
         _IN_A_STAGE.reset(token)
 
 
-def say_status(line: str) -> None:
-    """Print what a stage has done, unless this thread is `without_status`."""
-    if _IN_A_STAGE.get():
-        print(line, flush=True)
+def say_status(line: str, at_least: Sequence[str] = ()) -> None:
+    """Print what a stage has done; if this thread is `without_status`, only `at_least`."""
+    for text in [line] if _IN_A_STAGE.get() else at_least:
+        print(text, flush=True)
 
 
 class Progress(tqdm):
     """tqdm, with its arguments and methods, that writes whole lines where there is no terminal.
 
     The last line gives the count and the time; with `leave=False` there is none, so that short
-    work writes nothing. `disable=None` never writes to a log.
+    work writes nothing. That is the default `without_status`. `disable=None` never writes to a log.
     """
 
     _first: tuple[float, float] | None = None
     """The count and the time when work was first shown as done."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
+        options.setdefault("leave", _IN_A_STAGE.get())
         stream = options.get("file") or sys.stderr
         # A notebook is no terminal, but redraws a line like one.
         if not stream.isatty() and not type(stream).__module__.startswith("ipykernel"):

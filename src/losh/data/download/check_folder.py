@@ -30,7 +30,9 @@ from losh.errors import UserError
 REQUIRED = ("video", "expression", "split")
 MADE_BY = "made_by"
 """The column that names the model of masks which no person drew or checked."""
-OPTIONAL = ("object", "short", MADE_BY)
+RECORDING = "recording"
+"""The column that names what a video was cut from."""
+OPTIONAL = ("object", "short", MADE_BY, RECORDING)
 _SET = "set"
 """The column that groups the scores. Tables may have had it before, so it is never a fault."""
 SPLITS = ("train", "valid", "test")
@@ -74,6 +76,7 @@ class Row:
     """One, several, ALL or NOTHING; empty: the video's only object."""
     short: str = ""
     made_by: str = ""
+    recording: str = ""
     expression_set: str = ""
     is_drawn: bool = False
     """Whether we chose the split, and not the user."""
@@ -86,9 +89,13 @@ class Checked:
     faults: list[Fault] = field(default_factory=list)
     notes: list[Fault] = field(default_factory=list)
     """Things to know that are not faults."""
+    cautions: list[Fault] = field(default_factory=list)
+    """Those of the notes by which scores or their intervals may be too good."""
     videos: dict[str, Inspected] = field(default_factory=dict)
     splits: dict[str, str] = field(default_factory=dict)
     """Video -> its split."""
+    recordings: dict[str, str] = field(default_factory=dict)
+    """Video -> its recording, if a row names one."""
     expressions: list[Expression] = field(default_factory=list)
 
     def summary(self) -> str:
@@ -154,6 +161,7 @@ def check_folder(root: Path, kept: Path | None = None) -> Checked:
         what = f"is missing. If all masks show one class, it is enough to name that in {CLASS}"
         checked.faults.append(Fault(TABLE, 0, f"{what}: `echo nucleus > {CLASS}`"))
     named = _find_videos(rows, media, checked)
+    _find_recordings(named, checked)
     paths = {video: f"{VIDEOS}/{media[video][0]}" for video in checked.splits}
     scanned = scan_videos(root, paths, kept)
     for video, one in scanned.items():
@@ -203,7 +211,8 @@ def _find_copies(scanned: dict[str, Scanned], drawn: set[str], checked: Checked)
     advice = "put both in one split, or remove one"
     checked.faults += [named(pair, "shows", advice) for pair in sorted(sure)]
     unsure = [pair for pair in similar if pair not in sure]
-    checked.notes += [named(pair, "may show", f"if so, {advice}") for pair in unsure[:_LISTED]]
+    checked.notes += (notes := [named(x, "may show", f"if so, {advice}") for x in unsure[:_LISTED]])
+    checked.cautions += notes[:1]
     if len(unsure) > _LISTED:
         what = f"has {_number(len(unsure) - _LISTED, 'more such pair')}, as a fixed camera gives"
         checked.notes.append(Fault(VIDEOS, 0, what))
@@ -223,7 +232,9 @@ def _read_rows(root: Path, checked: Checked, videos: Collection[str] = ()) -> li
     used = (*known, _SET) if table.columns.count(_SET) < 2 else known
     if others := [excerpt(name) for name in table.columns if name not in used]:
         what = f"has columns that are ignored: {', '.join(others)} (used: {', '.join(used)})"
-        checked.notes.append(Fault(TABLE, 0, what))
+        checked.notes.append(note := Fault(TABLE, 0, what))
+        if difflib.get_close_matches(RECORDING, {*table.columns} - {*used}):
+            checked.cautions.append(note)
     rows = []
     for line, cells in table.records():
         cells["split"] = SPLIT_NAMES.get(cells["split"].lower(), cells["split"])
@@ -339,6 +350,26 @@ def _find_videos(
     return named
 
 
+def _find_recordings(named: list[tuple[Row, str]], checked: Checked) -> None:
+    """Give each video the recording that any of its rows names, in that name's first spelling."""
+    of_video: dict[str, Row] = {}
+    first: dict[str, Row] = {}
+    faults: dict[tuple[str, ...], Fault] = {}  # one for each slip, however many rows repeat it
+    for row, video in (one for one in named if one[0].recording):
+        name, shown = row.recording.casefold(), excerpt(row.recording)
+        if (other := of_video.setdefault(video, row)).recording.casefold() != name:
+            what = f"gives the video {video!r} the recording {shown}, but line {other.line} "
+            what += f"{excerpt(other.recording)}; a video has one recording"
+            faults.setdefault((video,), Fault(TABLE, row.line, what))
+        elif (other := first.setdefault(name, row)).split != row.split:
+            what = f"puts the recording {shown} in {row.split}, but line {other.line} in "
+            what += f"{other.split}; put all its videos in one split"
+            faults.setdefault((name, row.split), Fault(TABLE, row.line, what))
+        else:
+            checked.recordings[video] = other.recording
+    checked.faults += faults.values()
+
+
 def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
     """Find each expression's object among its video's masks."""
     counted: Counter[str] = Counter()
@@ -367,9 +398,8 @@ def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
         repeats += [(row.line, line)] if line != row.line else []
         split, number = checked.splits[video], str(counted[video])
         texts = row.expression, row.short, row.expression_set
-        checked.expressions.append(
-            Expression(split, video, number, instance, *texts, made_by=row.made_by)
-        )
+        origin = {MADE_BY: row.made_by, RECORDING: checked.recordings.get(video, "")}
+        checked.expressions.append(Expression(split, video, number, instance, *texts, **origin))
         counted[video] += 1
         if len(members) != 1:
             checked.videos[video].groups[instance] = members
@@ -464,6 +494,8 @@ def _counts(videos: dict[str, Inspected], expressions: list[Expression]) -> str:
         "expression": len(expressions),
         "object": len(objects),
     }
+    if any(e.recording for e in expressions):
+        counts[RECORDING] = len({e.recording or (e.video,) for e in expressions})
     return ", ".join(_number(count, what) for what, count in counts.items())
 
 
