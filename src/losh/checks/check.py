@@ -154,20 +154,24 @@ def _note_changes(params: Params) -> None:
     """Warn of settings that may ruin the training, and name the changed keys without effect."""
     for note in risk_notes(params):
         print(f"warning: {note}")
-    if changed := tuple(f"{key}." for key in _own_changes()):
-        unread = unread_keys(project_params())
-        for note in unread_notes((key for key in unread if f"{key}.".startswith(changed)), unread):
+    changed = {*uncommitted_values("HEAD")}
+    unread = unread_keys(project_params()) if changed else {}
+
+    def among(keys: set[str]) -> list[str]:
+        return [key for key in unread if f"{key}.".startswith(tuple(f"{x}." for x in keys))]
+
+    if among(changed):  # else no recipe needs to be read
+        for note in unread_notes(among(_own_changes(changed)), unread):
             print(f"note: {note}")
 
 
-def _own_changes() -> set[str]:
+def _own_changes(changed: set[str]) -> set[str]:
     """Return the uncommitted keys, without those that `losh recipe` took from a shipped recipe.
 
     params.yaml does not name its recipe, so that is the nearest one, if the commit is not nearer.
     """
-    changed, values = {*uncommitted_values("HEAD")}, project_params()
-    recipes = shipped_values() if changed else ()
-    others = ({key for key, _, _ in edits("", recipe, values)} for recipe in recipes)
+    values = project_params()
+    others = ({key for key, _, _ in edits("", recipe, values)} for recipe in shipped_values())
     return changed & min((changed, *others), key=len)
 
 
