@@ -34,6 +34,12 @@ pytestmark = pytest.mark.integration
 CPU = torch.device("cpu")
 
 
+@pytest.fixture(autouse=True)
+def small_blocks(monkeypatch):
+    """Cut the memory attention of these small frames into blocks, as that of large ones is."""
+    monkeypatch.setattr("losh.bases.samwise.memory._BLOCK", 50)
+
+
 @pytest.mark.parametrize(("kind", "frames", "sentences"), [("video", 25, 2), ("refcoco", 3, 1)])
 def test_a_videos_logits_are_the_releases(kind, frames, sentences):
     """The video has blanked frames, switches, more pointers than are read, and a chunk of one."""

@@ -17,8 +17,8 @@ from losh.networks.losh.layers import sine_position
 
 FRAMES, POINTERS = 6, 15
 """Recent frames whose maps, and whose object pointers, are read."""
-_SCORES = 2**22
-"""Attention scores that a CPU computes at once."""
+_BLOCK = 1024
+"""Queries and keys that a CPU takes at once; their scores stay in its cache."""
 
 
 @dataclass
@@ -99,13 +99,21 @@ def _attend(
         mixed = F.scaled_dot_product_attention(q[:, None], k[:, None], values[:, None].to(q))[:, 0]
         return layer.o_proj(layer.v_proj(mixed))
     # The CPU's fused kernel takes only values as wide as the keys; the other keeps all scores.
-    blocks = (q * q.shape[2] ** -0.5).split(max(1, _SCORES // k.shape[:2].numel()), 1)
+    blocks = (q * q.shape[2] ** -0.5).split(_BLOCK, 1)
     run = partial(checkpoint, _mix, use_reentrant=False) if q.requires_grad else _mix
     return layer.o_proj(layer.v_proj(torch.cat([run(block, k, values) for block in blocks], 1)))
 
 
 def _mix(q: Tensor, k: Tensor, v: Tensor) -> Tensor:
-    return (q @ k.transpose(1, 2)).softmax(2) @ v
+    """Compute softmax(q k^T) v for blocks of keys, and weigh these by their sums of exp."""
+    parts, weights = [], []
+    for keys, values in zip(k.split(_BLOCK, 1), v.split(_BLOCK, 1), strict=True):
+        scores = (q @ keys.transpose(1, 2)).float()
+        highest = scores.detach().amax(2, keepdim=True)
+        total = scores.sub_(highest).exp_().sum(2, keepdim=True)
+        parts.append(scores @ values / total)
+        weights.append(highest + total.log())
+    return (torch.stack(weights).softmax(0) * torch.stack(parts)).sum(0)
 
 
 def _rotations(image: Tensor) -> Tensor:
