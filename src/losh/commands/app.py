@@ -12,9 +12,10 @@ from losh.errors import UserError
 
 app = typer.Typer()
 Out = typer.Option("--out", "-o")
-Overwrite = Annotated[
-    bool, typer.Option("--overwrite", help="also replace a file that may hold your work")
-]
+Overwrite = Annotated[bool, typer.Option("--overwrite", help="even if it holds your work")]
+Tables = Annotated[list[Path] | None, typer.Option("--out", "-o", help=".csv, .md or .tex")]
+Labels = Annotated[list[str] | None, typer.Option(help="for each row")]
+Show = Annotated[list[str] | None, typer.Option(help="draw this VIDEO[/EXPRESSION[/FRAME]]")]
 Mode = Annotated[short_text_modes.Mode, typer.Option(help="what a short expression keeps")]
 
 
@@ -184,25 +185,26 @@ def upgrade(file: Annotated[Path, typer.Argument()] = Path("params.yaml")) -> No
 
 @app.command()
 def compare(
+    names: Annotated[list[str] | None, typer.Argument(help="experiments, commits or tags")] = None,
     everything: Annotated[
         bool, typer.Option("--all", "-A", help="experiments of other commits too")
     ] = False,
+    out: Tables = None,
+    label: Labels = None,
+    overwrite: Overwrite = False,
 ) -> None:
-    """Show the experiments: what each changed, and its scores."""
+    """Show the scores that runs stored; `score` computes on today's labels."""
     require_repository("losh compare")
     from losh.experiments.compare import compare as run
 
-    run(everything)
+    run(names or (), everything, out or (), label or (), overwrite)
 
 
 @app.command()
 def report(
     against: Annotated[str, typer.Option(help="a commit, branch, tag or experiment")],
     out: Annotated[Path, Out] = Path("comparison.html"),
-    show: Annotated[
-        list[str] | None,
-        typer.Option(help="show both runs' masks of a VIDEO/EXPRESSION/FRAME, or of its beginning"),
-    ] = None,
+    show: Show = None,
     overwrite: Overwrite = False,
 ) -> None:
     """Write the report's page, compared with any commit or experiment."""
@@ -226,23 +228,24 @@ def score(
         Path | None,
         typer.Argument(help="of your own data (default: the datasets of params.yaml)"),
     ] = None,
-    out: Annotated[
-        list[Path] | None,
-        typer.Option("--out", "-o", help="all tables as .csv, or the main one as .md or .tex"),
-    ] = None,
+    out: Tables = None,
+    label: Labels = None,
+    pictures: Annotated[Path | None, typer.Option(help="folder for figures of masks")] = None,
+    show: Show = None,
     split: Annotated[str | None, typer.Option(help="only this one, such as test")] = None,
     allow_missing: Annotated[
         bool, typer.Option("--allow-missing", help="count missing masks as empty")
     ] = False,
     overwrite: Overwrite = False,
 ) -> None:
-    """Score any models on today's labels, in one table."""
+    """Score any models on today's labels; `compare` reads stored scores."""
     from losh.core.reuse.cache_key import StartingCode
 
     code = StartingCode()
-    from losh.experiments.score.command import score_models
+    from losh.experiments.score.command import Asked, score_models
 
-    score_models(folder, model, out or (), overwrite, split, allow_missing, code)
+    files = out or (), pictures, show or ()
+    score_models(Asked(folder, model, label or (), *files, split, allow_missing, overwrite), code)
 
 
 @app.command()

@@ -138,7 +138,7 @@ def predict_and_score(
     job, processes, out = request.job, data.processes, data.root / "evaluate" / data.name
     protocol = protocol_of(data.store.index, request.whole_videos)
     table = data.expressions() if expressions is None else expressions
-    name, code = fingerprint(request.name(job), request.keeps), request.scoring_digest()
+    name, code = request.folder_name(), request.scoring_digest()
     with finished_parts(job.scratch, name, processes, out, request.keeps) as scores:
         kept = FinishedParts(scores.folder, out)
         masks = predict_dataset(data, request, protocol, table, kept)

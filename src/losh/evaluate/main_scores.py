@@ -1,12 +1,19 @@
 """The few scores that a reader meets first: in `losh summary --brief`, and in DVC's tables."""
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from typing import Any
 
 from losh.evaluate.mask_metrics import MASK_METRICS
 
-BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box_accuracy")
-"""In the order of preference."""
+BRIEF = (
+    *("j_and_f", "per_expression.mean.j_and_f", "mean_iou", "overall_iou", "map_all_queries"),
+    *("j", "f", "box_accuracy", "val_true_boxes.box_accuracy"),
+)
+"""The first of these that a protocol gives is its main score, which ranks models in every command:
+J&F of whole videos, on DAVIS per expression; mean IoU of annotated frames; or else box accuracy."""
+_OF_DAVIS = tuple(f"davis_unsupervised.mean.{key}" for key in ("j_and_f", "j", "f"))
+AS_PUBLISHED = (_OF_DAVIS[0], "val.overall_iou")
+"""What papers lead with on DAVIS and RefCOCO. The first has no interval, and so cannot rank."""
 SUBSET, GIVEN, VARIANT, LOWERED = "subset", "given_masks", "scored_with", "out_of_memory"
 GAPS, ASSUMED, NO_OBJECT = "missing_masks", "assumes", "without_object"
 PUBLISHED, MODEL_LABELS, REFUSED = "beside_published", "model_labelled", "refused"
@@ -44,10 +51,16 @@ def marks_of(scores: dict[str, Any]) -> list[str]:
     return [text.format(scores[key]) for key, text in MARKS.items() if key in scores]
 
 
-def main_keys(rows: Iterable[dict[str, Any]]) -> list[str]:
-    """Return the first three scores of BRIEF that any of the rows has, and `MASK_METRICS`."""
+def main_score(keys: Container[str]) -> str:
+    """Return the one that ranks models, among the dotted keys of a split's scores; or else ""."""
+    return next((key for key in BRIEF if key in keys), "")
+
+
+def main_keys(rows: Iterable[Iterable[Any]]) -> list[str]:
+    """Return the first three of BRIEF that any of the rows has, DAVIS's own, and `MASK_METRICS`."""
     present = {key for row in rows for key in row}
-    return [key for key in BRIEF if key in present][:3] + [x for x in MASK_METRICS if x in present]
+    further = [key for key in (*_OF_DAVIS, *MASK_METRICS) if key in present]
+    return [key for key in BRIEF if key in present][:3] + further
 
 
 def parts_of(scores: dict[str, Any]) -> dict[str, dict[str, Any]]:

@@ -8,6 +8,7 @@ import pandas as pd
 
 from losh.core.reuse.cache_key import cache_key
 from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.ranks import Rank
 from losh.evaluate.setup import DatasetSetup, Result
 from losh.inference.finished_parts import FinishedParts
@@ -39,6 +40,10 @@ class Request:
         """The path of another method's masks, if the model file names these instead of weights."""
         given = self.job.model.config.get(GIVEN_MASKS)
         return resolve_in_repo(Path(given["path"])) if given else None
+
+    def folder_name(self) -> str:
+        """Name the folder in scratch/ that holds the model's masks."""
+        return fingerprint(self.name(self.job), self.keeps)
 
     def scoring_digest(self) -> str:
         """Digest the code and the settings that score. Raise as `StartingCode.require_same`."""

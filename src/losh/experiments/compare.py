@@ -1,117 +1,157 @@
-"""`losh compare`: the table of DVC's experiments, their differences, and notes on them."""
+"""`losh compare`: the stored scores of experiments and commits, and what each has changed."""
 
 import shlex
-import shutil
-import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from functools import cache
+from pathlib import Path
 from typing import Any
-
-from tabulate import tabulate
 
 from losh.core.dotted import flat, with_values
 from losh.core.params.no_effect import NAMED, unread_notes
 from losh.core.reuse.dvc_files import project_params
-from losh.errors import some_of
-from losh.evaluate.bootstrap import has_few_clips, paired_intervals
-from losh.evaluate.mask_metrics import MASK_METRICS
+from losh.core.runtime.layout import DEFAULT_MODEL
+from losh.errors import UserError, some_of
+from losh.evaluate.main_scores import GIVEN, main_score, marks_of
 from losh.experiments.runs import (
-    CHOICES,
-    SCORES,
     Experiment,
     overrides,
     read_experiments,
+    read_named,
     sample_table,
+    unique_names,
 )
+from losh.experiments.table.comparison import (
+    Comparison,
+    Run,
+    compare_runs,
+    deciding_first,
+    labels_for,
+    of_split,
+)
+from losh.experiments.table.files import require_outputs, write_output
+from losh.experiments.table.layout import CHOICES, screen
 from losh.report.comparability import OTHER_SAMPLES
-from losh.report.scores import as_text, code_changes, dropped_start
+from losh.report.scores import as_text, code_changes, dropped_start, partial_start
 
-PAIRED = ("j_and_f", "per_expression.mean.j_and_f", "mean_iou")
-"""The first of these scores that two runs have gets a paired interval."""
-NARROWEST = 20
-"""Smallest width of the column of changed parameters, in characters."""
 COMMIT_BASELINE = "git add params.yaml dvc.lock metrics && git commit -m Baseline"
 RUN_BASELINE = "git stash && dvc exp run --name baseline"
 """A commit would hide the experiments that exist: they belong to the commit before."""
 
 
-def compare(everything: bool = False) -> None:
-    """Print a row per experiment and dataset.
+@dataclass(frozen=True)
+class _Row:
+    entry: Experiment
+    name: str
+    """Tells it from the other rows."""
+    label: str
+    start: Experiment | None
+    """What its changes and gains are counted from."""
 
-    A row has its name, what differs from the commit that it was started from, and its scores.
-    It says so if its scored samples or training data are not those of the current commit.
-    Scores that an earlier run left are not shown. The differences to that commit follow, with
-    paired intervals, and notes on what could mislead.
+
+def compare(
+    names: Sequence[str] = (),
+    everything: bool = False,
+    outputs: Sequence[Path] = (),
+    labels: Sequence[str] = (),
+    overwrite: bool = False,
+) -> None:
+    """Print each run's scores and changes, the verdict, and notes on what could mislead.
+
+    Scores that an earlier run left are not shown.
 
     Args:
-        everything: also the experiments of other commits.
+        names: of runs, which are held against the first. Without any, the current commit's
+            experiments are held against that.
+        everything: also the experiments of other commits, each against its own.
+        outputs: files for the table.
+
+    Raises:
+        UserError: a name is unknown, or an output cannot be written or would hold no score.
     """
-    experiments = _without_repeated_workspace(read_experiments(everything))
-    print(_experiment_table(experiments, shutil.get_terminal_size((120, 24)).columns))
-    if differences := list(_differences(experiments)):
-        head = ["experiment", "minus", "dataset", "difference", "paired 95 % interval"]
-        print("\n" + tabulate(differences, head, disable_numparse=True))
-    if parts := {name for one in experiments for name in _unnamed_splits(one)}:
-        print(f"\nscored on {'; '.join(sorted(parts))}")
-    for entry in experiments:
-        notes = (_unlike(entry, part, experiments) for part in entry.scores)
-        unlike = dict.fromkeys(line for lines in notes for line in lines.values())
-        for line in (*unlike, *_notes(entry, _start_of(entry, experiments))):
-            print(f"\n{line}")
-    if note := _baseline_note(experiments):
-        print(f"\n{note}")
+    require_outputs(outputs, overwrite)
+    if names and everything:
+        raise UserError("--all lists all experiments", "Leave out either that or the names")
+    if named := labels_for(names, labels):
+        found = read_named([*named])
+        rows = [_Row(one, one.name, named[one.name], found[0]) for one in found]
+    else:
+        found = _without_repeated_workspace(read_experiments(everything))
+        unique = zip(found, unique_names(found), strict=True)
+        rows = [_Row(one, name, name, _start_of(one, found)) for one, name in unique]
+    comparisons = [*_comparisons(rows)]
+    counts = [(row.entry.training.get("parameters") or {}).get("all") for row in rows]
+    sizes = [f"{count / 1e6:.3f} M" if count else "" for count in counts]
+    last = [("params", sizes)] * (len({*sizes} - {""}) > 1)
+    last += [("changed", [_changes(row, found) for row in rows])]
+    text = screen(comparisons, [row.label for row in rows], last)
+    notes = [note for row in rows for note in _notes(row)]
+    notes += [] if named else filter(None, [_baseline_note(found)])
+    print("\n".join([text + "\n" * bool(notes and "\n\n" not in text), *notes]))
+    if outputs and not comparisons:
+        raise UserError(f"no run has scores for {outputs[0]}", "Run `dvc repro` first")
+    for path in outputs:
+        write_output(path, comparisons)
+    if outputs:
+        print(f"wrote {', '.join(map(str, outputs))}")
 
 
-def _unnamed_splits(entry: Experiment) -> Iterator[str]:
-    """Yield `DATASET SPLIT` for the rows that do not name their split, as there is only one."""
-    for part in entry.scores.keys() & entry.data.keys():
-        if splits := entry.data[part].scored:
-            yield f"{part} {' and '.join(splits)}"
+def _comparisons(rows: list[_Row]) -> Iterator[Comparison]:
+    """Yield one for each dataset and split that any row has scores of."""
+    found, table_of = [row.entry for row in rows], cache(sample_table)
+    splits: dict[str, dict[str, None]] = {}
+    for part in (part for one in found for part, x in one.scores.items() if main_score(x)):
+        splits.setdefault(part.partition(" ")[0], {})[part.partition(" ")[2]] = None
+    for dataset, own in splits.items():
+        for split, decides in deciding_first(own).items():
+            part, runs = f"{dataset} {split}".strip(), dict[str, Run]()
+            scored = [row for row in rows if main_score(row.entry.scores.get(part, {}))]
+            for row, entry in ((row, row.entry) for row in scored):
+                samples = of_split(table_of(dataset, entry.rev), split)
+                remarks = [*_unlike(entry, part, found).values(), *_of_training(entry.training)]
+                about = entry.marks.get(dataset, {}), remarks, entry.data[dataset]
+                runs[row.name] = Run(row.name, row.label, entry.scores[part], samples, *about)
+            for row in (row for row in scored if row.start is not row.entry):
+                runs[row.name].start = next(
+                    (runs[other.name] for other in scored if other.entry is row.start), None
+                )
+            one = compare_runs(dataset, split, [*runs.values()], [*CHOICES])
+            sole = " and ".join(scored[0].entry.data[dataset].scored)
+            one = replace(one, split=split or sole, decides=decides)
+            if one.obstacle == OTHER_SAMPLES:
+                models = (str(DEFAULT_MODEL) if x == "workspace" else x for x in runs)
+                command = ["losh", "score", *(x for name in models for x in ("--model", name))]
+                one.advice = f"To score them on the same labels: `{shlex.join(command)}`"
+            yield one
+
+
+def _of_training(training: dict[str, Any]) -> Iterator[str]:
+    yield from filter(None, [partial_start(training), code_changes(training)])
+    if dropped := dropped_start(training):
+        yield f"{dropped}. Compare it with a run of `-S train.start_from=null`"
 
 
 def _without_repeated_workspace(experiments: list[Experiment]) -> list[Experiment]:
-    """Leave the workspace out if it only holds one of the listed experiments."""
+    """Leave the workspace out if it only holds the commit or one of the listed experiments."""
 
     def state(one: Experiment) -> tuple[Any, ...]:
         return one.params, one.scores, one.results, one.outdated, one.code
 
-    saved = [state(one) for one in experiments if one.name != one.baseline and one.scores]
+    saved = [state(one) for one in experiments if one.rev != "workspace" and one.scores]
     return [one for one in experiments if one.rev != "workspace" or state(one) not in saved]
 
 
-def _differences(experiments: list[Experiment]) -> Iterator[list[str]]:
-    """Yield a row for each main score that can be paired with that of the run's start."""
-    table_of = cache(sample_table)
-    for entry in experiments:
-        start = _start_of(entry, experiments)
-        if start is None or start is entry or entry.scores == start.scores:
-            continue
-        for part in filter(start.scores.__contains__, entry.scores):
-            dataset, _, split = part.partition(" ")
-            now, before = entry.scores[part], start.scores[part]
-            key = next((key for key in PAIRED if key in now and key in before), None)
-            if not key or OTHER_SAMPLES in entry.data[dataset].unlike(start.data[dataset], split):
-                continue
-            theirs = table_of(dataset, start.rev)
-            if theirs is None or (ours := sample_table(dataset, entry.rev)) is None:
-                continue
-            keys = [
-                key,
-                *(one for one in (*CHOICES, *MASK_METRICS) if one in now and one in before),
-            ]
-            named = {f"{split}.{one}".lstrip("."): one for one in keys}
-            paired = paired_intervals(ours, theirs, named).items()
-            texts = {named[name]: f"({low:+.3f}, {high:+.3f})" for name, (low, high) in paired}
-            for one, text in ({key: "too few clips"} if has_few_clips(ours) else texts).items():
-                difference = f"{SCORES[one]} {now[one] - before[one]:+.3f}"
-                yield [entry.name, start.name, part, difference, text]
-
-
-def _notes(entry: Experiment, start: Experiment | None) -> Iterator[str]:
+def _notes(row: _Row) -> Iterator[str]:
     """Say why a row has no scores, or why they do not show the effect of its changes."""
-    name, changed = entry.name, _changed_keys(entry, start)
+    entry, name, start = row.entry, row.label, row.start
+    changed = _changed_keys(entry, start)
     for dataset, why in entry.outdated.items():
         yield f"{name}, {dataset}: unscored, since {why}{_way_to_score(entry)}"
+    for dataset, marks in entry.marks.items():  # such as of a benchmark that only its server scores
+        if not any(
+            x.partition(" ")[0] == dataset and main_score(y) for x, y in entry.scores.items()
+        ):
+            yield from (f"{name}: the scores of {dataset} {mark}" for mark in marks_of(marks))
     yield from (f"{name}: {note}" for note in unread_notes(changed, entry.unread))
     read = [key for key in changed if key not in entry.unread]
     is_known = entry.results and all(entry.results.values())
@@ -122,9 +162,6 @@ def _notes(entry: Experiment, start: Experiment | None) -> Iterator[str]:
         yield f"{name}: the code differs, but model and scores are those of {start.name}{unrun}"
     if len(entry.code) > NAMED:
         yield f"{name}: the changed source files are {', '.join(entry.code)}"
-    yield from (f"{name}: {remark}" for remark in entry.remarks)
-    if dropped := dropped_start(entry.training):
-        yield f"{name}: {dropped}. Compare it with a run of `-S train.start_from=null`"
 
 
 def _way_to_score(entry: Experiment) -> str:
@@ -159,7 +196,7 @@ def _unlike(entry: Experiment, part: str, experiments: list[Experiment]) -> dict
     if other is None or dataset not in entry.data:
         return {}
     return {
-        what: f"{entry.name}, {dataset}: {what} from those of {other.name} ({both})"
+        what: f"{what} from those of {other.name} ({both})"
         for what, both in entry.data[dataset].unlike(other.data[dataset], split).items()
     }
 
@@ -180,58 +217,23 @@ def _baseline_note(experiments: list[Experiment]) -> str:
     )
 
 
-def _experiment_table(experiments: list[Experiment], width: int) -> str:
-    """Make the table, at most `width` characters wide where names and scores leave room."""
-    scored = {key for entry in experiments for scores in entry.scores.values() for key in scores}
-    keys = [key for key in SCORES if key in scored]
-    headings = [SCORES[key] for key in keys] or ["state"]
-    head = ["experiment", "changed", "dataset", *headings, "params"]
-    body = [row for entry in experiments for row in _rows(entry, experiments, keys)]
-    has_datasets = len({row[2] for row in body} - {""}) > 1
-    has_counts = any(row[-1] for row in body)
-    for row in (head, *body):
-        if not has_counts:
-            del row[-1]
-        if not has_datasets:
-            del row[2]
-    widths = [max(map(len, column)) + 2 for column in zip(head, *body, strict=True)]
-    room = max(NARROWEST, width - sum(widths) + widths[1])
-    for row in body:
-        row[1] = "\n".join(textwrap.wrap(row[1], room, break_on_hyphens=False))
-    return tabulate(body, head, tablefmt="simple", disable_numparse=True)
-
-
-def _rows(entry: Experiment, experiments: list[Experiment], keys: list[str]) -> Iterator[list[str]]:
-    """Yield a row for each dataset; the first has what they share. A state stands for no score."""
-    name, changed = entry.name, _changes(entry, _start_of(entry, experiments))
-    count = (entry.training.get("parameters") or {}).get("all")
-    size = f"{count / 1e6:.3f} M" if count else ""
-    for part in [*entry.scores, *entry.outdated] or [""]:
-        scores, state = entry.scores.get(part, {}), "" if entry.state == "success" else entry.state
-        if part in entry.outdated:
-            state = "unscored"
-        cells = [f"{scores[key]:.3f}" if key in scores else state for key in keys] or [state]
-        if caveat := " and ".join(_unlike(entry, part, experiments)):
-            changed = f"{changed} ({caveat})".strip()
-        yield [name, changed, part, *cells, size]
-        name = changed = size = ""
-
-
-def _changes(entry: Experiment, start: Experiment | None) -> str:
-    """Return the parameters that differ from `start`, as `-S` takes them, and the source files."""
-    words = [
+def _changes(row: _Row, experiments: list[Experiment]) -> str:
+    """Return a row's state, the changed parameters as `-S` takes them, its files and its marks."""
+    entry = row.entry
+    words = ["unscored"] if entry.outdated else [entry.state] * (entry.state != "success")
+    words += [
         f"{key}={as_text(entry.params[key])}{' (not read)' if key in entry.unread else ''}"
         if key in entry.params
         else f"without {key}"
-        for key in _changed_keys(entry, start)
+        for key in _changed_keys(entry, row.start)
     ]
-    if entry.code:
-        words.append(some_of(entry.code))
-    if code_changes(entry.training):
-        words.append("(resumed across an edit)")
-    if entry.is_given:
-        words.append("(given masks)")
-    return " ".join([*words, *(["(no embedded start)"] if dropped_start(entry.training) else [])])
+    marks = {
+        "resumed across an edit": code_changes(entry.training),
+        "given masks": any(GIVEN in marks for marks in entry.marks.values()),
+        "no embedded start": dropped_start(entry.training),
+    } | {what: True for part in entry.scores for what in _unlike(entry, part, experiments)}
+    words += [some_of(entry.code)] * bool(entry.code)
+    return " ".join([*words, *(f"({mark})" for mark, holds in marks.items() if holds)])
 
 
 def _changed_keys(entry: Experiment, start: Experiment | None) -> list[str]:

@@ -1,7 +1,8 @@
 """`losh report`: the report's page again, compared with a commit or an experiment."""
 
+import shlex
+import sys
 from collections.abc import Sequence
-from contextlib import nullcontext, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -10,18 +11,20 @@ import pandas as pd
 from losh.core.configuration import load_params
 from losh.core.dotted import flat
 from losh.core.media.stores import FrameStore
-from losh.core.runtime.files import exists, is_dir, is_file, read_json
-from losh.core.runtime.git import git
+from losh.core.params import Params
+from losh.core.runtime.files import exists, is_file, read_json
+from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.manifests import require_replaceable, write_manifest
 from losh.errors import UserError, reason
 from losh.evaluate.bootstrap import paired_intervals
 from losh.evaluate.mask_files import MASKS_ZIP, MaskFiles
-from losh.experiments.references import references
-from losh.experiments.runs import cached_output, sample_table
-from losh.experiments.side_by_side import SideBySide
-from losh.report.dataset import Case
+from losh.experiments.runs import cached_output, find_run, sample_table
+from losh.experiments.score.kept import kept_masks
+from losh.experiments.shown_masks import written_masks
+from losh.experiments.side_by_side import Masks, SideBySide, require_known
+from losh.report.charts import jpeg_uri
 from losh.report.earlier import ComparedRun
-from losh.report.page import LISTS, PAGE, evaluated_datasets, write_report
+from losh.report.page import PAGE, evaluated_datasets, write_report
 from losh.report.provenance import Provenance, scores_file
 
 
@@ -31,12 +34,12 @@ def write_comparison(
     """Write the page of what was evaluated here, compared with `name`.
 
     Where the scores of single samples of both are at hand, differences are paired over clips.
-    Where both have written their masks, some samples are shown side by side.
+    Where the masks of both are written or kept, some sentences are shown side by side.
 
     Args:
         name: of a commit, branch, tag or DVC experiment.
         out: the page, .html; not the stage's own.
-        show: those samples (`SideBySide.named`); by default the ones that differ most.
+        show: those sentences (`SideBySide.named`); by default the ones that differ most.
         overwrite: also replace a page that was edited, or that another program wrote.
 
     Raises:
@@ -54,7 +57,7 @@ def write_comparison(
             scores = read_json(Path(scores_file(dataset)), f"dvc repro evaluate@{dataset}")
             tables[dataset] = ours, theirs
             paired[dataset] = paired_intervals(ours, theirs, flat(scores))
-    cases = _side_by_side(chosen, tables, show)
+    cases = _side_by_side(params, chosen, tables, show)
     try:
         write_report(params, out, chosen=chosen, paired=paired, side_by_side=cases)
         write_manifest(out)
@@ -64,65 +67,53 @@ def write_comparison(
         ) from None
 
 
-def find_run(name: str) -> ComparedRun:
-    """Find the commit or experiment with that name. As in DVC, git's names come first.
-
-    Raises:
-        UserError: nothing has that name, or there is no git repository.
-    """
-    root = Path()
-    if git(root, "rev-parse", "--git-dir") is None:
-        raise UserError(
-            f"{root.absolute()} is not in a git repository, or git is missing",
-            "Scores to compare with come from git: work in a clone",
-        )
-    # No name begins with a dash: git would take it for an option.
-    if name and not name.startswith("-"):
-        commit = git(root, "rev-parse", "--verify", "--quiet", f"{name}^{{commit}}")
-        if commit:
-            return ComparedRun(name, commit.strip())
-        for experiment in references(root):  # the newest first: each commit may have one
-            if experiment.name == name:
-                short = git(root, "rev-parse", "--short", experiment.start)
-                return ComparedRun(name, experiment.commit, (short or experiment.start[:7]).strip())
-    raise UserError(f"no commit, branch, tag or experiment is called {name!r}", LISTS)
-
-
 def _side_by_side(
-    chosen: ComparedRun, tables: dict[str, tuple[pd.DataFrame, pd.DataFrame]], show: Sequence[str]
-) -> dict[str, list[Case]]:
-    """Draw samples of each dataset for which both runs have these tables, and written masks."""
-    cases, unknown, example = {}, list(show), ""
-    provenances = Provenance(), Provenance(chosen.commit)
+    params: Params,
+    chosen: ComparedRun,
+    tables: dict[str, tuple[pd.DataFrame, pd.DataFrame]],
+    show: Sequence[str],
+) -> dict[str, list[tuple[str, str]]]:
+    """Draw sentences of each dataset for which both runs have these tables, and masks at hand."""
+    figures, drawn, lack = {}, [], "" if tables else "there are no scores of single samples"
     for dataset, (ours, theirs) in tables.items():
-        path = Path("data/evaluate") / dataset / MASKS_ZIP
-        if not is_file(path) or any(one.outdated(dataset) for one in provenances):
+        if any(Provenance(one).outdated(dataset) for one in (None, chosen.commit)):
             continue
-        masks, frames = cached_output(path, chosen.commit), Path("data/frames") / dataset
-        if masks is None or not (show or is_dir(frames)):
-            continue
-        both = SideBySide(FrameStore(frames), ours, theirs)
-        named = {name: both.named(name) for name in show}
-        unknown = [name for name in unknown if not named[name]]
-        example = both.name_of(both.middle_of(both.rows[0])) if both.rows else example
-        shown = [one for found in named.values() for one in found] if show else both.extremes()
-        with TemporaryDirectory() as folder:
-            (other := Path(folder, MASKS_ZIP)).write_bytes(masks)
-            runs = {"this run": MaskFiles(path), chosen.name: MaskFiles(other)}
-            # Masks of other data may have other sizes; the page says that the data differ.
-            with nullcontext() if show else suppress(UserError):
-                cases[dataset] = [both.draw(one, runs) for one in shown]
-    if unknown and not example:
-        raise UserError(
-            f"--show needs masks of the same samples, from this run and from {chosen.name}",
-            "Run both with evaluate.write_masks: true; that trains nothing again",
+        try:
+            both = SideBySide(FrameStore(Path("data/frames") / dataset), [ours, theirs])
+            shown = [x for name in show for x in both.named(name)] if show else both.differing()
+            with TemporaryDirectory() as folder:
+                runs = {
+                    run.name if run else "this run": _masks(params, run, both, ours, Path(folder))
+                    for run in ((None, chosen) if shown else ())
+                }
+                pictures = [both.draw(one, runs) for one in shown]
+        except UserError as error:  # masks of other data may have other sizes, too
+            lack = error.what
+        else:
+            figures[dataset] = [(one.name, jpeg_uri(one.encoded("jpeg"))) for one in pictures]
+            drawn.append(both)
+    models = shlex.join(["--model", str(DEFAULT_MODEL), "--model", chosen.name])
+    advice = f"`losh score {models} --pictures DIR` makes and draws them"
+    if lack and not all(any(one.named(name) for one in drawn) for name in show):
+        raise UserError(f"--show needs the masks of both runs, but {lack}", advice)
+    require_known(show, drawn)
+    if lack and tables:
+        print(
+            f"note: the page lacks pictures of both runs, since {lack}. {advice}", file=sys.stderr
         )
-    if unknown:
-        raise UserError(
-            f"--show: the two runs have no scored sample {unknown[0]}",
-            f"Give VIDEO, VIDEO/EXPRESSION or VIDEO/EXPRESSION/FRAME, such as {example}",
-        )
-    return cases
+    return figures
+
+
+def _masks(
+    params: Params, run: ComparedRun | None, both: SideBySide, ours: pd.DataFrame, folder: Path
+) -> Masks:
+    """Return a run's written masks, or else its kept ones; None is the workspace."""
+    path = Path("data/evaluate") / both.store.root.name / MASKS_ZIP
+    if run and (data := cached_output(path, run.commit)) is not None:
+        (path := folder / MASKS_ZIP).write_bytes(data)
+    elif run or not is_file(path):
+        return kept_masks(params, run, both.store, not ours["frame"].any(), folder)
+    return written_masks(MaskFiles(path), both.store)
 
 
 def _check_out(out: Path) -> None:

@@ -4,6 +4,8 @@ import json
 import shlex
 import subprocess
 import sys
+from collections import Counter
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -18,35 +20,16 @@ from losh.core.runtime.files import is_file
 from losh.core.runtime.git import git
 from losh.errors import UserError
 from losh.evaluate.bootstrap import read_table
-from losh.evaluate.main_scores import GIVEN, marks_of
-from losh.evaluate.mask_metrics import MASK_METRICS
+from losh.evaluate.main_scores import MARKS, main_score
 from losh.experiments.identity import Origin
 from losh.experiments.references import project_prefix, references
 from losh.report.comparability import RunData
+from losh.report.earlier import LISTS, ComparedRun
 from losh.report.provenance import Provenance, changed_code
-from losh.report.scores import code_changes, partial_start, splits_of
+from losh.report.scores import splits_of
 
 EVAL = "metrics/eval/"
 TRAINING = "metrics/train.json"
-CHOICES = {
-    "right_object": "right",
-    "sets.same_action.right_object": "right:same",
-    "sets.other_action.right_object": "right:other",
-}
-"""Shares of right choices; of JHMDB's pairs also by their kind. Each gets a paired interval."""
-SCORES = {
-    "mean_iou": "mIoU",
-    "overall_iou": "oIoU",
-    "precision_at_50": "P@50",
-    "precision_at_90": "P@90",
-    "map_all_queries": "mAP",
-    **CHOICES,
-    "j_and_f": "J&F",
-    "per_expression.mean.j_and_f": "J&F",
-    "davis_unsupervised.mean.j_and_f": "DAVIS J&F",
-    **{name: name for name in MASK_METRICS},
-}
-"""Score -> its heading; what no experiment has is left out."""
 RWLOCK = Path(".dvc/tmp/rwlock")
 """DVC rewrites it in place. A kill at that moment leaves it empty, and DVC refuses to start."""
 
@@ -82,10 +65,8 @@ class Experiment:
     """metrics/train.json of the model that was scored."""
     code: list[str] = field(default_factory=list)
     """The source files that differ from those of `start`; for the workspace, of HEAD."""
-    is_given: bool = False
-    """Whether given masks were scored, and no model."""
-    remarks: list[str] = field(default_factory=list)
-    """What else its metrics say that a reader of its scores must know."""
+    marks: dict[str, dict[str, str]] = field(default_factory=dict)
+    """Dataset -> those of `MARKS` that its scores have."""
     origin: Origin = field(default_factory=Origin)
     """Of an experiment; empty for commits and the workspace."""
     pid: int | None = None
@@ -101,11 +82,8 @@ def read_experiments(all_commits: bool = False) -> list[Experiment]:
         UserError: DVC cannot show them.
     """
     revisions = ["HEAD", *(_baselines() if all_commits else [])]
-    shown = json.loads(
-        dvc("exp", "show", "--json", *(part for rev in revisions for part in ("--rev", rev)))
-    )
     experiments = []
-    for commit in shown:
+    for commit in _shown(revisions):
         rev = commit["rev"]
         name = commit.get("name") or (rev if rev == "workspace" else rev[:7])
         experiments.append(_experiment(name, "success", name, rev, commit))
@@ -122,6 +100,59 @@ def read_experiments(all_commits: bool = False) -> list[Experiment]:
             ):
                 experiments.append(run)
     return experiments
+
+
+def find_run(name: str) -> ComparedRun:
+    """Find the commit or experiment with that name. As in DVC, git's names come first.
+
+    Raises:
+        UserError: nothing has that name, or there is no git repository.
+    """
+    root = Path()
+    if git(root, "rev-parse", "--git-dir") is None:
+        raise UserError(
+            f"{root.absolute()} is not in a git repository, or git is missing",
+            "Scores to compare with come from git: work in a clone",
+        )
+    # No name begins with a dash: git would take it for an option.
+    if name and not name.startswith("-"):
+        commit = git(root, "rev-parse", "--verify", "--quiet", f"{name}^{{commit}}")
+        if commit:
+            return ComparedRun(name, commit.strip())
+        head = (git(root, "rev-parse", "HEAD") or "").strip()
+        # Each commit may have one: the current commit's comes first, and then the newest.
+        for experiment in sorted(references(root), key=lambda one: one.start != head):
+            if experiment.name == name:
+                short = git(root, "rev-parse", "--short", experiment.start)
+                return ComparedRun(name, experiment.commit, (short or experiment.start[:7]).strip())
+    raise UserError(f"no commit, branch, tag or experiment is called {name!r}", LISTS)
+
+
+def read_named(names: Sequence[str]) -> list[Experiment]:
+    """Read these experiments, commits or `workspace`, as if all had started from the first.
+
+    Raises:
+        UserError: nothing has such a name, or DVC cannot show it.
+    """
+    revs = [name if name == "workspace" else find_run(name).commit for name in names]
+    shown = {one["rev"]: one for one in _shown({*revs} - {"workspace"})}
+    runs = []
+    for name, rev in zip(names, revs, strict=True):
+        start, end = sorted([revs[0], rev], key="workspace".__eq__)
+        code = [] if start == end else changed_code(start, None if end == "workspace" else end)
+        runs.append(replace(_experiment(name, "success", names[0], rev, shown[rev]), code=code))
+    return runs
+
+
+def unique_names(experiments: Sequence[Experiment]) -> list[str]:
+    """Return what DVC knows each by: experiments of two commits may share a name."""
+    uses = Counter(one.name for one in experiments)
+    return [one.name if uses[one.name] == 1 else one.rev[:8] for one in experiments]
+
+
+def _shown(revisions: Iterable[str]) -> list[dict[str, Any]]:
+    options = (part for rev in revisions for part in ("--rev", rev))
+    return json.loads(dvc("exp", "show", "--json", *options))
 
 
 def dvc(*arguments: str, shown: bool = False) -> str:
@@ -196,7 +227,7 @@ def _experiment(
     metrics = {path: content.get("data") or {} for path, content in files.items()}
     training, rev = metrics.get(TRAINING, {}), entry["rev"]
     provenance = Provenance(None if rev == "workspace" else rev)
-    of_runs, outdated, remarks = {}, {}, []
+    of_runs, outdated, marks = {}, {}, {}
     for path, content in metrics.items():
         if path.startswith(EVAL) and (dataset := Path(path).stem) in (params.get("datasets") or {}):
             if content and (why := provenance.outdated(dataset)):
@@ -205,7 +236,7 @@ def _experiment(
             scores |= _by_split(dataset, content)
             if content:
                 of_runs[dataset] = RunData.of(content, training)
-                remarks += [f"the scores of {dataset} {mark}" for mark in marks_of(content)]
+                marks[dataset] = {key: content[key] for key in MARKS if key in content}
     training = training if of_runs else {}
     return Experiment(
         name,
@@ -221,8 +252,7 @@ def _experiment(
         unread=unread_keys(params),
         training=training,
         code=changed_code("HEAD") if rev == "workspace" else changed_code(start, rev),
-        is_given=any(GIVEN in metrics[f"{EVAL}{dataset}.json"] for dataset in of_runs),
-        remarks=[*remarks, *filter(None, [partial_start(training), code_changes(training)])],
+        marks=marks,
     )
 
 
@@ -231,7 +261,7 @@ def _by_split(dataset: str, scores: dict[str, Any]) -> dict[str, dict[str, float
     splits = {
         f"{dataset} {key}": flat(part)
         for key, part in splits_of(scores).items()
-        if SCORES.keys() & part
+        if main_score(part) not in ("", "box_accuracy")
     }
     return splits or {dataset: flat(scores)}
 

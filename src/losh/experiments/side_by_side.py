@@ -1,6 +1,8 @@
-"""The masks of two runs on the same samples, at the frames' full size, for `losh report`."""
+"""Choose sentences, and draw the truth and several runs' masks on their frames."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import chain, zip_longest
 from typing import Any
 
 import numpy as np
@@ -9,84 +11,121 @@ import pandas as pd
 from losh.core.media.masks import areas_of, iou
 from losh.core.media.resizing import resize_frame
 from losh.core.media.stores import FrameStore
+from losh.errors import UserError
 from losh.evaluate.bootstrap import SAMPLE
-from losh.evaluate.mask_files import MaskFiles, MaskNames
-from losh.evaluate.overlays import TINT, draw_masks, encode_jpeg, enlarged, grey
-from losh.report.charts import jpeg_uri
-from losh.report.dataset import Case
+from losh.evaluate.mask_files import MaskNames
+from losh.evaluate.overlays import draw_masks
+from losh.experiments.figure import Picture, Tile
 
-EXTREMES = 3
-"""Samples of each run's largest lead that are shown where none is chosen."""
-FRAMES = 3
-"""Most frames shown of an expression that is chosen without a frame."""
+EXTREMES, FRAMES, LONG_SIDE = 3, 3, 480
+"""Sentences of each kind that are shown where none is chosen; most frames of each; their pixels."""
+_SENTENCE = [*SAMPLE[:-1], "instance", "text"]
 
-Shown = tuple[Any, int]
-"""A row of the table of samples, and the index of a frame."""
+
+@dataclass(frozen=True)
+class Shown:
+    """A sentence in some frames."""
+
+    row: Any
+    """One of its rows in the table of samples."""
+    frames: list[int]
+
+
+type Masks = Callable[[Shown], list[np.ndarray]]
+"""Gives a run's mask in each frame, bool [H, W] at the annotation's size."""
 
 
 class SideBySide:
-    """Chooses and draws samples of one dataset, given both runs' tables of them (`read_table`)."""
+    """Chooses and draws sentences of one dataset, given each run's samples (`read_table`)."""
 
-    def __init__(self, store: FrameStore, ours: pd.DataFrame, theirs: pd.DataFrame) -> None:
+    def __init__(self, store: FrameStore, tables: Sequence[pd.DataFrame]) -> None:
         self.store, self.names = store, MaskNames(store.index)
-        keys = [*SAMPLE, "instance", "text"]
-        ours, theirs = (
-            table[keys].assign(quality=table["j_and_f"].fillna(table["iou"])).dropna()
-            for table in (ours, theirs)
-        )
-        self.rows = list(ours.merge(theirs, on=keys, suffixes=("", "_other")).itertuples())
+        indexed = (table.set_index([*_SENTENCE, "split", "frame"]) for table in tables)
+        qualities = (one["j_and_f"].fillna(one["iou"]) for one in indexed)
+        self._scores = pd.concat(qualities, axis="columns", ignore_index=True).dropna()
+        self._rows = [*self._scores.index.to_frame(index=False).itertuples()]
 
     def named(self, name: str) -> list[Shown]:
         """Return what VIDEO, VIDEO/EXPRESSION or VIDEO/EXPRESSION/FRAME means; empty if nothing."""
         beginning = name.removesuffix(".png").rstrip("/").removeprefix(self.names.folder) + "/"
-        found: dict[str, list[Shown]] = {}
-        for row in self.rows:
+        found: dict[str, Shown] = {}
+        for row in self._rows:
             for t in self._frames(row) if beginning.startswith(f"{row.video}/") else ():
-                if f"{self.name_of((row, t))}/".startswith(beginning):
-                    found.setdefault(self.names.expression(row), []).append((row, t))
-        return [
-            frames[i]
-            for frames in found.values()
-            for i in np.unique(np.linspace(0, len(frames) - 1, FRAMES).round().astype(int))
-        ]
+                if f"{self._name(Shown(row, [t]))}/".startswith(beginning):
+                    found.setdefault(self.names.expression(row), Shown(row, [])).frames.append(t)
+        return [Shown(one.row, _spread_out(sorted(one.frames))) for one in found.values()]
 
-    def extremes(self) -> list[Shown]:
-        """Return the samples on which each run leads most, each of another video."""
+    def differing(self) -> list[Shown]:
+        """Return the sentences on which the runs differ most; each run's largest lead in turn."""
+        spread = self._scores.max(axis=1) - self._scores.min(axis=1)
+        means = self._scores.groupby(_SENTENCE).transform("mean")
+        lead = (means.max(axis=1) - means.min(axis=1)).sort_values(ascending=False, kind="stable")
+        lead = lead[lead > 0]
+        by_leader = lead.groupby(means.idxmax(axis=1)[lead.index], sort=False)
+        firsts = ([*own.groupby("video").head(1).index] for _, own in by_leader)
+        return self._chosen([*filter(None, chain(*zip_longest(*firsts)))], spread)
+
+    def worst(self) -> list[Shown]:
+        """Return the sentences with the lowest mean score of all runs."""
+        errors = -self._scores.mean(axis=1)
+        means = errors.groupby(_SENTENCE).transform("mean")
+        return self._chosen([*means.sort_values(ascending=False, kind="stable").index], errors)
+
+    def example(self) -> str:
+        """Return a name that `named` knows; empty if the runs share no sample."""
+        return "".join(self._name(Shown(row, self._frames(row)[:1])) for row in self._rows[:1])
+
+    def draw(self, shown: Shown, runs: Mapping[str, Masks]) -> Picture:
+        """Draw the frames with the true outline, and each run's masks under its label."""
+        row, masks = shown.row, {label: read(shown) for label, read in runs.items()}
+        rows: list[tuple[str, list[Tile]]] = [(label, []) for label in ("truth", *runs)]
+        for i, t in enumerate(shown.frames):
+            annotation = self.store.annotation(row.video, t)
+            truth, counted = annotation.mask(row.instance), ~annotation.void()
+            height, width = (max(1, x * LONG_SIDE // max(truth.shape)) for x in truth.shape)
+            frame = resize_frame(self.store.frame(row.video, t), (height, width))
+            rows[0][1].append((draw_masks(frame, None, truth), self.names.frame(row.video, t)))
+            for label, tiles in rows[1:]:
+                overlap = float(iou(*areas_of(masks[label][i] & counted, truth & counted)))
+                tiles.append((draw_masks(frame, masks[label][i], truth), f"IoU {overlap:.2f}"))
+        return Picture(self._name(shown), row.text, rows)
+
+    def _chosen(self, samples: list[tuple[str, ...]], interest: pd.Series) -> list[Shown]:
+        """Return the sentences of the first samples, each of another video.
+
+        Of frames that are scored one by one, those of the highest `interest` are shown.
+        """
+        by_video: dict[str, tuple[str, ...]] = {}
+        for sample in samples:
+            by_video.setdefault(sample[0], sample[:-1])
         chosen = []
-        for sign in (1, -1):
-            leads = [(sign * (row.quality - row.quality_other), row) for row in self.rows]
-            by_video: dict[str, Any] = {}
-            for lead, row in sorted(leads, key=lambda pair: -pair[0]):
-                if lead > 0:
-                    by_video.setdefault(row.video, row)
-            chosen += [*by_video.values()][:EXTREMES]
-        return [self.middle_of(row) for row in chosen]
+        for sentence in [*by_video.values()][:EXTREMES]:
+            rows = [row for row in self._rows if row[1:-1] == sentence]
+            rows = sorted(rows, key=lambda row: -interest.iloc[row.Index])[:FRAMES]
+            frames = sorted(t for row in rows for t in self._frames(row))
+            chosen.append(Shown(rows[0], _spread_out(frames)))
+        return chosen
 
-    def middle_of(self, row: Any) -> Shown:
-        """Return a row with the middle one of its scored frames."""
-        frames = self._frames(row)
-        return row, frames[len(frames) // 2]
-
-    def name_of(self, shown: Shown) -> str:
-        """Return VIDEO/EXPRESSION/FRAME."""
-        return self.names.mask(*shown).removesuffix(".png")
-
-    def draw(self, shown: Shown, runs: Mapping[str, MaskFiles]) -> Case:
-        """Draw the frame with the true outline, and the mask of each run by its label."""
-        row, t = shown
-        annotation = self.store.annotation(row.video, t)
-        truth, counted = annotation.mask(row.instance), ~annotation.void()
-        frame = enlarged(resize_frame(self.store.frame(row.video, t), annotation.size))
-        pictures = [draw_masks(frame, None, truth)]
-        tiles: list[dict[str, Any]] = [{"label": "truth"}]
-        for label, files in runs.items():
-            mask = files.mask(self.names.mask(row, t), annotation.size)
-            overlap = float(iou(*areas_of(mask & counted, truth & counted)))
-            pictures.append(draw_masks(grey(frame), mask, truth, TINT))
-            tiles.append({"label": label, "iou": overlap})
-        uris = (jpeg_uri(encode_jpeg(picture, 92)) for picture in pictures)
-        about = {"name": self.name_of(shown), "text": row.text}
-        return Case(about, [*zip(tiles, uris, strict=True)])
+    def _name(self, shown: Shown) -> str:
+        if shown.frames[1:]:
+            return self.names.expression(shown.row)
+        return self.names.mask(shown.row, shown.frames[0]).removesuffix(".png")
 
     def _frames(self, row: Any) -> list[int]:
         return [int(row.frame)] if row.frame else self.store.videos[row.video]["annotated"]
+
+
+def require_known(show: Sequence[str], datasets: Sequence[SideBySide]) -> None:
+    """Refuse, by a UserError, a name of `--show` that means nothing in any dataset."""
+    for name in show:
+        if not any(one.named(name) for one in datasets):
+            example = next(filter(None, (one.example() for one in datasets)), "")
+            raise UserError(
+                f"--show: the runs share no scored sample {name}",
+                "Give VIDEO, VIDEO/EXPRESSION or VIDEO/EXPRESSION/FRAME"
+                + f", such as {example}" * bool(example),
+            )
+
+
+def _spread_out(frames: list[int]) -> list[int]:
+    return [frames[i] for i in np.unique(np.linspace(0, len(frames) - 1, FRAMES).astype(int))]

@@ -111,6 +111,11 @@ def read_masks(item: Path, kind: Any) -> Any:
     return _adapter(kind).validate_python(kept["values"]["masks"])
 
 
+def scored_folder(scratch: Path, name: str) -> Path:
+    """Return the folder of one model's masks and scores."""
+    return resolve_in_repo(scratch / "evaluate") / "scored" / name
+
+
 @contextmanager
 def finished_parts(
     scratch: Path, name: str, processes: Rank, out: Path, keeps: bool
@@ -121,7 +126,7 @@ def finished_parts(
         name: of the folder; that of the main process counts.
         keeps: the folder stays after a success too.
     """
-    folder = resolve_in_repo(scratch / "evaluate") / "scored" / processes.gather(name)[0]
+    folder = scored_folder(scratch, processes.gather(name)[0])
     added, lowered = folder / _ADDED, folder / _LOWERED
     with shared_items(folder) if processes.is_main else nullcontext():
         if processes.is_main:

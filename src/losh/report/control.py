@@ -12,6 +12,7 @@ from losh.core.configuration import base_names, parse_yaml
 from losh.core.dotted import flat
 from losh.core.params.training import usual_text_rate
 from losh.core.runtime.hashes import fingerprint
+from losh.evaluate.main_scores import main_score
 from losh.migrations.results import AS_BEFORE, as_yaml_1_1
 from losh.report.comparability import RunData, caveat_among
 
@@ -25,8 +26,6 @@ SWITCHES = {
 }
 """Part of the method -> the parameter that switches it; a loss is off at weight 0."""
 MISLEADING = "kinds.misleading.mean_iou"
-MAIN_SCORES = ("j_and_f", "per_expression.mean.j_and_f", "mean_iou", "val_true_boxes.box_accuracy")
-"""The rows of a dataset are compared by the first of these that it has."""
 _AUGMENTATION = "train.augmentation.short_text"
 SET_BY_ROWS = {BASE, RULE, SEED, *SWITCHES.values(), _AUGMENTATION}
 OF_FROZEN_ENCODERS = {
@@ -72,7 +71,7 @@ def recorded_control(
     if "rates_tried" in best:
         title += f", best of {best['rates_tried']} rates"
     # A record that does not name its score is of the mean IoU, if the dataset has one.
-    keys = [record["score"]] if "score" in record else ["mean_iou", *MAIN_SCORES]
+    keys = [record["score"]] if "score" in record else ["mean_iou", main_score(values)]
     if (key := next(filter(values.__contains__, keys), None)) is None:
         return None
     label = "all sentences, J&F" if key.endswith("j_and_f") else "all sentences"

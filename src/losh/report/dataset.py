@@ -12,7 +12,7 @@ from losh.core.params.no_effect import unread_keys, unread_notes
 from losh.core.runtime.files import exists, read_json
 from losh.core.runtime.spreadsheets import read_cells
 from losh.evaluate.bootstrap import has_few_clips, read_table
-from losh.evaluate.main_scores import GIVEN, main_keys, marks_of, sole_split
+from losh.evaluate.main_scores import AS_PUBLISHED, BRIEF, GIVEN, main_keys, marks_of, sole_split
 from losh.report.by_video import VideoRow, video_table
 from losh.report.charts import interval_chart, jpeg_uri, time_chart
 from losh.report.comparability import OTHER_SAMPLES, RunData
@@ -37,8 +37,6 @@ from losh.report.scores import (
     trivial_scores,
 )
 
-HEADLINES = ("davis_unsupervised.mean.j_and_f", "j_and_f", "val.overall_iou", "mean_iou")
-"""The score of a dataset that is published, by protocol; of several splits, the first one's."""
 EXAMPLES = 2
 """Short texts shown of each step of the rule."""
 STEPS = 12
@@ -220,8 +218,8 @@ class DatasetSection:
 
     @property
     def headline(self) -> ScoreRow | None:
-        """The score at the top of the page: the first of HEADLINES, else the first score."""
-        ends = [(end, row) for end in (*HEADLINES, "") for row in self.rows]
+        """The score at the top of the page: as published, else the main one, else the first."""
+        ends = [(end, row) for end in (*AS_PUBLISHED, *BRIEF, "") for row in self.rows]
         return next((row for end, row in ends if row.key.endswith(end)), None)
 
     @property

@@ -12,6 +12,11 @@ from losh.core.runtime.git import git
 from losh.report.provenance import Provenance, changed_code, scores_file, values_at
 from losh.report.scores import changed_params
 
+LISTS = (
+    "`git log --oneline -- metrics/eval` lists the commits that changed scores, "
+    "`losh compare --all` the experiments with their scores"
+)
+"""Advice for an unknown name to compare with."""
 LOOKED_AT = 50
 """Commits of scores or dvc.lock: how far back to look for a whole run."""
 

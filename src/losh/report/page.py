@@ -19,8 +19,8 @@ from losh.evaluate.bootstrap import FEWEST_CLIPS
 from losh.report.charts import Points, line_chart
 from losh.report.closing import closing_lines
 from losh.report.control import EFFECTS, Control, recorded_control
-from losh.report.dataset import Case, DatasetSection, read_points, read_training
-from losh.report.earlier import ComparedRun
+from losh.report.dataset import DatasetSection, read_points, read_training
+from losh.report.earlier import LISTS, ComparedRun
 from losh.report.estimate import print_estimate
 from losh.report.flow import flow_pictures
 from losh.report.provenance import scores_file
@@ -33,11 +33,6 @@ from losh.report.scores import (
 )
 from losh.train.curves import BY_STEP, curve_panels
 
-LISTS = (
-    "`git log --oneline -- metrics/eval` lists the commits that changed scores, "
-    "`losh compare --all` the experiments with their scores"
-)
-"""Advice for an unknown name to compare with."""
 PAGE = Path("metrics/report/index.html")
 """The output of the stage `report`."""
 TEMPLATES = Path(__file__).parent
@@ -77,7 +72,7 @@ def write_report(
     root: Path = Path(),
     chosen: ComparedRun | None = None,
     paired: Mapping[str, Intervals] | None = None,
-    side_by_side: Mapping[str, list[Case]] | None = None,
+    side_by_side: Mapping[str, list[tuple[str, str]]] | None = None,
 ) -> None:
     """Write the page of all datasets of params.yaml.
 
@@ -90,7 +85,7 @@ def write_report(
         root: the folder in which the workflow runs.
         chosen: what the run is compared with; None: each dataset's newest earlier scores.
         paired: dataset -> intervals of the differences to the scores of `chosen`.
-        side_by_side: dataset -> samples with the masks of this run and of `chosen`.
+        side_by_side: dataset -> figures of this run's and `chosen`'s masks: name, and data URI.
 
     Raises:
         UserError: none of them has been evaluated, or for none of those both this run and `chosen`

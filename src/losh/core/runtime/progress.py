@@ -43,7 +43,7 @@ def announcing() -> Iterator[None]:
 
 @contextmanager
 def without_status() -> Iterator[None]:
-    """Run a stage's code for a command, to which the stage's paths and advice do not apply."""
+    """Run a stage's code for a command, without the stage's paths, advice and finished bars."""
     token = _IN_A_STAGE.set(False)
     try:
         yield
@@ -69,6 +69,7 @@ class Progress(tqdm):
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         stream = options.get("file") or sys.stderr
+        options |= {} if _IN_A_STAGE.get() else {"leave": False}
         # A notebook is no terminal, but redraws a line like one.
         if not stream.isatty() and not type(stream).__module__.startswith("ipykernel"):
             options |= {"file": _Log(stream), "ncols": 0, "dynamic_ncols": False, "position": 0}

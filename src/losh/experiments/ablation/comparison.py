@@ -3,6 +3,7 @@
 import math
 import re
 from collections.abc import Callable, Mapping
+from typing import Any
 
 import numpy as np
 import pandas as pd
@@ -10,9 +11,10 @@ import scipy  # which loads a subpackage only when it is used
 
 from losh.evaluate import bootstrap
 from losh.experiments.ablation import pretrained
-from losh.experiments.ablation.escaping import markdown_text
 from losh.experiments.ablation.results import GROUP, names_of, other_code
 from losh.experiments.ablation.rows import ORDER
+from losh.experiments.table.escaping import markdown_text
+from losh.experiments.table.standings import FEW_CLIPS, Gain
 from losh.report.comparability import caveat_among
 from losh.train.short_texts import FEW, SHORTENED, few_short_texts
 
@@ -20,16 +22,10 @@ Samples = Callable[[str, str], pd.DataFrame | None]
 """(commit, dataset) -> data/evaluate/DATASET/expressions.csv; None if it is not in the cache."""
 ACCURACY, ALL_SENTENCES = "right_object", "(all sentences)"
 AGAINST_BASE = dict.fromkeys(ORDER[:-1], "base")
-HEADINGS = {
-    "mean_iou": "mean IoU",
-    "overall_iou": "overall IoU",
-    ACCURACY: "accuracy",
-    "j": "J",
-    "f": "F",
-    **dict.fromkeys(("j_and_f", "per_expression.mean.j_and_f"), "J&F"),
-    "val_true_boxes.box_accuracy": "box accuracy",
-}
-"""Score -> its name in a paper."""
+_OF_A_DIFFERENCE = [
+    *("gain", "text", "mine", "theirs", "difference", "low", "high", "clips_low", "clips_high"),
+    *("significant", "caveat", "same_code"),
+]
 _NAMES = {"all": "all (LoSh)", pretrained.ROW: f"{pretrained.ROW} ({pretrained.MODEL})"}
 
 
@@ -52,7 +48,20 @@ def summarise(runs: pd.DataFrame, score: str) -> pd.DataFrame:
 def differences(
     runs: pd.DataFrame, score: str, against: Mapping[str, str], samples: Samples
 ) -> pd.DataFrame:
-    """Return each row's gain over the row that `against` names, over shared seeds.
+    """Return each row's `difference` from the row that `against` names; and GROUP and `against`."""
+    scored, lines = runs.dropna(subset=[score]), []
+    for key, ours in scored.groupby(GROUP, sort=False):
+        group = dict(zip(GROUP, key, strict=True))
+        if (other := against.get(group["row"], group["row"])) != group["row"]:
+            found = difference(ours, _runs_of_row(scored, group, other), score, samples)
+            lines += [group | {"against": other} | found] if found else []
+    return pd.DataFrame(lines, columns=[*GROUP, "against", *_OF_A_DIFFERENCE])
+
+
+def difference(
+    ours: pd.DataFrame, theirs: pd.DataFrame, score: str, samples: Samples
+) -> dict[str, Any]:
+    """Return the gain of one row's runs over another's, over shared seeds; nothing without any.
 
     A difference may be chance in two ways. Another seed may reverse it: the paired t-test over
     seeds gives its p value. Other clips may reverse it: the paired bootstrap over clips gives its
@@ -62,79 +71,54 @@ def differences(
 
     The row `pretrained` has one run, which is paired with each seed of the other row.
 
-    Columns: GROUP, `against`, `mine`, `theirs` (the scores by seed), `difference`; the tests `p`,
-    `clips_low` and `clips_high`, with `covered` (see `gain_text`) and `significant`; `text`, which
-    is all that in Markdown; and the 95 % interval `low`, `high` over seeds and clips: the widths of
-    both intervals, Student's t over seeds and the bootstrap over clips, added as squares.
-    `caveat` says if the data or code of the runs differ; the tests are then NaN.
-    `same_code` is False if their code does.
+    Keys: `gain`; `mine`, `theirs` (the scores by seed), `difference`; `clips_low` and `clips_high`,
+    `significant`; `text`, which is all that in Markdown; and the 95 % interval `low`, `high` over
+    seeds and clips: the widths of both intervals, Student's t over seeds and the bootstrap over
+    clips, added as squares. `caveat` says if the data or code of the runs differ; there are then no
+    tests. `same_code` is False if their code does.
     """
-    scored = runs.dropna(subset=[score])
-    lines = []
-    for key, ours in scored.groupby(GROUP, sort=False):
-        group = dict(zip(GROUP, key, strict=True))
-        other = against.get(group["row"], group["row"])
-        theirs = _runs_of_row(scored, group, other)
-        if group["row"] == pretrained.ROW:
-            ours = ours.drop(columns="seed").merge(theirs[["seed"]], "cross")
-        pairs = ours.merge(theirs, on="seed", suffixes=("", "_other"))
-        if pairs.empty or other == group["row"]:
-            continue
-        gains = pairs[score] - pairs[f"{score}_other"]
-        tested = len(gains) > 1 and np.ptp(gains) > 1e-12
-        p_value = scipy.stats.ttest_1samp(gains, 0).pvalue if tested else math.nan
-        tables = [
-            [samples(rev, group["dataset"]) for rev in revs]
-            for revs in zip(pairs["rev"], pairs["rev_other"], strict=True)
-        ]
-        both = [pair for pair in tables if all(table is not None for table in pair)]
-        interval, covered, is_few = _unpaired_interval(pairs, score), " unpaired", False
-        if both:
-            mine, others = (pd.concat(side, ignore_index=True) for side in zip(*both, strict=True))
-            interval = bootstrap.paired_intervals(mine, others, [score]).get(score)
-            covered = f" of {len(both)} of {len(gains)} seeds" if len(both) < len(gains) else ""
-            is_few = bootstrap.has_few_clips(mine)
-        compared = pd.concat([side[side["seed"].isin(pairs["seed"])] for side in (ours, theirs)])
-        by_seed = (
-            scipy.stats.t.ppf(0.975, len(gains) - 1) * gains.sem() if len(gains) > 1 else math.nan
-        )
-        low, high = interval or (math.nan, math.nan)
-        half = math.hypot(by_seed, (high - low) / 2)
-        mean = gains.mean()
-        scores = [[round(x, 4) for x in pairs[key]] for key in (score, f"{score}_other")]
-        bounds = mean - half, mean + half
-        text = gain_text(mean, p_value, interval, covered)
-        tests = [p_value, low, high, covered if interval else "", is_significant(p_value, interval)]
-        if is_few:  # seeds alone would call a gain significant that other clips may reverse
-            text, tests = f"{mean:+.3f} (too few clips for a test)", [*[math.nan] * 3, "", False]
-        if caveat := _caveat(compared):  # the tests would credit the row with that
-            text, tests = f"{mean:+.3f} ({markdown_text(caveat)})", [*[math.nan] * 3, "", False]
-        same_code = not other_code(compared)
-        lines.append([*key, other, text, *scores, mean, *bounds, *tests, caveat, same_code])
-    numbers = ["mine", "theirs", "difference", "low", "high", "p", "clips_low", "clips_high"]
-    about = ["covered", "significant", "caveat", "same_code"]
-    return pd.DataFrame(lines, columns=[*GROUP, "against", "text", *numbers, *about])
+    if ours["row"].eq(pretrained.ROW).any():
+        ours = ours.drop(columns="seed").merge(theirs[["seed"]], "cross")
+    elif theirs["row"].eq(pretrained.ROW).any():
+        theirs = theirs.drop(columns="seed").merge(ours[["seed"]], "cross")
+    if (pairs := ours.merge(theirs, on="seed", suffixes=("", "_other"))).empty:
+        return {}
+    gains = pairs[score] - pairs[f"{score}_other"]
+    tested = len(gains) > 1 and np.ptp(gains) > 1e-12
+    p_value = scipy.stats.ttest_1samp(gains, 0).pvalue if tested else math.nan
+    tables = [
+        [samples(rev, ours["dataset"].iloc[0]) for rev in revs]
+        for revs in zip(pairs["rev"], pairs["rev_other"], strict=True)
+    ]
+    both = [pair for pair in tables if all(table is not None for table in pair)]
+    interval, covered, is_few = _unpaired_interval(pairs, score), "unpaired", False
+    if both:
+        mine, others = (pd.concat(side, ignore_index=True) for side in zip(*both, strict=True))
+        interval = bootstrap.paired_intervals(mine, others, [score]).get(score)
+        covered = f"of {len(both)} of {len(gains)} seeds" if len(both) < len(gains) else ""
+        is_few = bootstrap.has_few_clips(mine)
+    compared = pd.concat([side[side["seed"].isin(pairs["seed"])] for side in (ours, theirs)])
+    by_seed = scipy.stats.t.ppf(0.975, len(gains) - 1) * gains.sem() if len(gains) > 1 else math.nan
+    low, high = interval or (math.nan, math.nan)
+    half, mean = math.hypot(by_seed, (high - low) / 2), gains.mean()
+    text = gain_text(gain := Gain(mean, interval, p_value, covered if interval else ""))
+    if is_few:  # seeds alone would call a gain significant that other clips may reverse
+        text, gain = f"{mean:+.3f} (too few clips for a test)", Gain(mean, remark=FEW_CLIPS)
+    if caveat := caveat_of(compared):  # the tests would credit the row with that
+        text, gain = f"{mean:+.3f} ({markdown_text(caveat)})", Gain(mean, remark="not tested")
+    scores = [[round(x, 4) for x in pairs[key]] for key in (score, f"{score}_other")]
+    numbers = mean, mean - half, mean + half, *(gain.interval or (math.nan, math.nan))
+    values = gain, text, *scores, *numbers, gain.is_significant, caveat, not other_code(compared)
+    return dict(zip(_OF_A_DIFFERENCE, values, strict=True))
 
 
-def is_significant(p_value: float, interval: tuple[float, float] | None) -> bool:
-    """Whether p over seeds is below 0.05, and the interval over clips, if any, excludes 0."""
-    return bool(p_value < 0.05 and (interval is None or interval[0] > 0 or interval[1] < 0))
-
-
-def gain_text(
-    difference: float, p_value: float, interval: tuple[float, float] | None, covered: str = ""
-) -> str:
-    """Write a difference with its tests, in bold if both find it significant (ours).
-
-    Args:
-        p_value: over seeds; NaN: not tested.
-        interval: over clips; None: unknown.
-        covered: what the interval covers, if not all seeds.
-    """
-    tests = [f"{interval[0]:+.3f}, {interval[1]:+.3f}{covered}"] if interval else []
-    tests += [] if math.isnan(p_value) else [f"p {p_value:.3f}"]
-    bold = "**" if is_significant(p_value, interval) else ""
-    return f"{bold}{difference:+.3f}{bold}" + (f" ({', '.join(tests)})" if tests else "")
+def gain_text(gain: Gain) -> str:
+    """Write a difference with its tests, in bold if both find it significant (ours)."""
+    ends = ", ".join(f"{end:+.3f}" for end in gain.interval or ())
+    tests = [f"{ends} {gain.remark}".strip()] if ends else []
+    tests += [] if math.isnan(gain.p) else [f"p {gain.p:.3f}"]
+    bold = "**" if gain.is_significant else ""
+    return f"{bold}{gain.difference:+.3f}{bold}" + (f" ({', '.join(tests)})" if tests else "")
 
 
 def _unpaired_interval(pairs: pd.DataFrame, score: str) -> tuple[float, float] | None:
@@ -159,7 +143,8 @@ def _runs_of_row(runs: pd.DataFrame, group: dict[str, str], row: str) -> pd.Data
     return exact if len(exact) or same["weights"].nunique() != 1 else same
 
 
-def _caveat(runs: pd.DataFrame) -> str:
+def caveat_of(runs: pd.DataFrame) -> str:
+    """Say how the runs differ in data or code; "" if they do not."""
     return " and ".join(filter(None, [caveat_among(names_of(runs)), other_code(runs)]))
 
 
@@ -175,12 +160,6 @@ def set_scores(runs: pd.DataFrame, score: str) -> list[str]:
     prefixes = [*sets_of(runs).values()][1:]
     lacks_it = prefixes and not any(prefix + score in runs for prefix in prefixes)
     return ["mean_iou" if lacks_it else score, ACCURACY]
-
-
-def parts_of(runs: pd.DataFrame, score: str) -> list[str]:
-    """Return the scores that papers print before this one, as far as all runs have them."""
-    keys = {"j_and_f": ["j", "f"], "mean_iou": ["overall_iou"]}.get(score, [])
-    return [key for key in keys if key in runs and runs[key][runs[score].notna()].notna().all()]
 
 
 def by_set(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, pd.DataFrame]:
@@ -214,7 +193,7 @@ def caveats(runs: pd.DataFrame) -> list[str]:
     notes = [
         f"Not like with like: among the runs of {dataset}, {caveat}."
         for dataset, part in runs.groupby("dataset", sort=False)
-        if (caveat := _caveat(part))
+        if (caveat := caveat_of(part))
     ]
     if SHORTENED in runs and len(few := runs[runs[SHORTENED] < FEW]):
         rows = ", ".join(few["row"].unique())

@@ -10,7 +10,6 @@ from losh.core.runtime.files import atomic_write
 from losh.evaluate.bootstrap import score_intervals
 from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.comparison import (
-    HEADINGS,
     Samples,
     by_set,
     caveats,
@@ -19,6 +18,7 @@ from losh.experiments.ablation.comparison import (
     summarise,
 )
 from losh.experiments.ablation.results import GROUP
+from losh.experiments.table.layout import heading
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -115,8 +115,8 @@ def _draw_scores(axis: "Axes", runs: pd.DataFrame, rows: pd.DataFrame, score: st
     axis.plot(several[score], several["place"], "o", color=_DOT, markersize=3)
     axis.set_xlim(0, min(1, axis.get_xlim()[1]))
     axis.invert_yaxis()
-    heading = HEADINGS.get(score, score)
-    axis.set_xlabel(f"{heading} (95 % interval over seeds, or for one run over clips; dots: seeds)")
+    legend = "95 % interval over seeds, or for one run over clips; dots: seeds"
+    axis.set_xlabel(f"{heading(score)} ({legend})")
 
 
 def _draw_panels(
@@ -125,7 +125,7 @@ def _draw_panels(
     axes = figure.subplots(1, len(panels), sharey=True, squeeze=False)[0]
     for axis, (score, gains) in zip(axes, panels.items(), strict=True):
         _draw_gains(axis, gains)
-        axis.set_xlabel(f"{HEADINGS.get(score, score)} minus base")
+        axis.set_xlabel(f"{heading(score)} minus base")
         axis.tick_params("y", length=0)
     axes[0].set_yticks(labels.index, labels["name"])
     axes[0].set_ylim(len(labels) - 0.4, -0.6)

@@ -1,7 +1,6 @@
 """`losh ablation show`: the runs as CSV, as tables in Markdown and LaTeX, and as a picture."""
 
 import math
-from collections import Counter
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
@@ -11,18 +10,19 @@ import pandas as pd
 
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import atomic_write, exists, read_json, write_json
-from losh.core.runtime.plugin import has_tool
 from losh.errors import UserError, some_of
+from losh.evaluate.main_scores import main_score
 from losh.experiments.ablation import pretrained, results
-from losh.experiments.ablation.best_row import best_rows
 from losh.experiments.ablation.comparison import Samples, differences
-from losh.experiments.ablation.latex import latex
 from losh.experiments.ablation.picture import draw
 from losh.experiments.ablation.results import COLUMNS, DATA, IDENTITY, SCORES, names_of, other_code
 from losh.experiments.ablation.rows import ORDER
+from losh.experiments.ablation.standings import standings, standings_by_set
 from losh.experiments.ablation.tables import markdown
-from losh.experiments.runs import Experiment, read_experiments, sample_table
-from losh.report.control import MAIN_SCORES, MISLEADING
+from losh.experiments.runs import read_experiments, sample_table, unique_names
+from losh.experiments.table import layout
+from losh.experiments.table.comparison import of_split
+from losh.report.control import MISLEADING
 
 _ROW = ["base", "row", "seed", "parameters", "amounts"]
 """Columns that are equal where a row was run again."""
@@ -33,7 +33,7 @@ BEGIN, END = "<!-- from here on written by `losh ablation show` -->", "<!-- to h
 
 
 def show() -> None:
-    """Print the runs of params.yaml's datasets, and write metrics/ablation.{md,tex,png,pdf}.
+    """Print the rows of params.yaml's datasets, and write metrics/ablation.{md,tex,png,pdf}.
 
     metrics/ablation.csv gets all runs. A line of it stays, unless an experiment here ran the same.
 
@@ -63,24 +63,29 @@ def show() -> None:
 
     runs = runs[runs["dataset"].map(is_shown)].reset_index(drop=True)
     runs = runs.drop(columns=[key for key in (*SCORES, *DATA) if runs[key].isna().all()])
-    runs["experiment"] = runs["rev"].map(_names(experiments))
+    names = dict(zip((one.rev for one in experiments), unique_names(experiments), strict=True))
+    params = {one.rev: one.params for one in experiments if one.rev and one.scores}
+    runs["experiment"] = runs["rev"].map({rev: names[rev] for rev in params})
     by_score = _by_main_score(runs) if len(runs) else {}
-    texts = {score: markdown(part, score, read_samples) for score, part in by_score.items()}
-    print("\n\n".join(texts.values()) or "the datasets of params.yaml have no run of the ablation")
-    if advice := _advice(by_score, experiments):
-        print("\n" + "\n".join(advice))
+    tables = {x: standings(part, x, read_samples, params) for x, part in by_score.items() if x}
+    if tables:
+        print(layout.screen([one for parts in tables.values() for one in parts]))
+    elif runs.empty:
+        print("the datasets of params.yaml have no run of the ablation")
+    for state, own in runs[runs["state"] != "success"].groupby("state"):
+        print(f"{state}: {some_of([f'{x.row} with seed {x.seed}' for x in own.itertuples()])}")
     if len(others := distinct["dataset"][~distinct["dataset"].map(is_shown)]):
-        names = some_of(sorted({part.partition(" ")[0] for part in others}))
-        print(f"\nnot shown, since params.yaml lacks {names}: {len(others)} lines of {path}")
+        lacking = some_of(sorted({part.partition(" ")[0] for part in others}))
+        print(f"not shown, since params.yaml lacks {lacking}: {len(others)} lines of {path}")
     if (left_out := len(distinct) - len(others) - len(runs)) > 0:
         why = "they have other parameters, or a newer run of their row has other code or data"
-        print(f"\nleft out of the tables, since {why}: {left_out}. No line leaves {path}")
+        print(f"left out of the tables, since {why}: {left_out}. No line leaves {path}")
     if missing := sorted(
         {*lines.loc[lines["parameters"].eq("") & lines["dataset"].map(is_shown), "start"]}
     ):
-        print(f"\nthe lines of {', '.join(missing)} stand apart until git has fetched that commit")
+        print(f"the lines of {', '.join(missing)} stand apart until git has fetched that commit")
     if here.empty:
-        print(f"\nno experiment is here: these are the runs of {path}; no file was written")
+        print(f"no experiment is here: these are the runs of {path}; no file was written")
         return
     with atomic_write(path) as part:
         filled = lines.drop(columns=[*COLUMNS, *IDENTITY, "rev", "here"]).dropna(axis=1, how="all")
@@ -90,22 +95,25 @@ def show() -> None:
     record = path.with_name("losh_effect.json")
     controlled = {part.partition(" ")[0] for part in runs["dataset"][runs["row"] == "base"]}
     effects = {k: x for k, x in _recorded(record).items() if k.partition(" ")[0] not in controlled}
-    written = [page := path.with_suffix(".md")]
+    written, texts = [page := path.with_suffix(".md")], {}
     for score, part in by_score.items():
+        texts[score] = markdown(part, score, read_samples)
         if score:
             effects |= effect(part, score, read_samples)
             stem = f"{path.stem}_{score}" if written[1:] else path.stem
             tex, pdf, png = (path.with_name(f"{stem}.{end}") for end in ("tex", "pdf", "png"))
+            text = layout.latex(tables[score], standings_by_set(part, score, read_samples))
             with atomic_write(tex) as file:
-                file.write_text(latex(part, score, read_samples), encoding="utf-8")
+                file.write_text(text, encoding="utf-8")
             draw(part, score, png, read_samples)
-            texts[score] = f"![Scores of the rows]({png.name})\n\n{texts[score]}"
+            first = [*map(layout.markdown, tables[score]), f"![Scores of the rows]({png.name})"]
+            texts[score] = "\n\n".join([*first, texts[score]])
             written += [tex, pdf, png]
     write_json(record, effects)
     _write_between(page, "\n\n".join(texts.values()))
-    print(f"\nwrote {', '.join(map(str, written))}")
+    print(f"wrote {', '.join(map(str, written))}; the first has all details")
     if kept := int((~runs["here"]).sum()):
-        print(f"\nkept from {path}, their experiments are not here: {kept} (delete a line there)")
+        print(f"kept from {path}, their experiments are not here: {kept} (delete a line there)")
 
 
 def _without_shipped(runs: pd.DataFrame) -> pd.DataFrame:
@@ -121,32 +129,6 @@ def _place(column: pd.Series) -> pd.Series:
     if column.name == "row":
         return column.map(ORDER.index)
     return column.replace(pretrained.MODEL, "") if column.name == "base" else column
-
-
-def _advice(by_score: dict[str, pd.DataFrame], experiments: list[Experiment]) -> list[str]:
-    """Return lines on the best row, and on how to use a run's model or compare it with others."""
-    params = {one.rev: one.params for one in experiments if one.rev and one.scores}
-    scored = {score: part for score, part in by_score.items() if score}
-    lines = [line for score, part in scored.items() for line in best_rows(part, score, params)]
-    if not (scored and has_tool()):
-        return lines
-    lines.append(
-        "A model outside these rows may be better. `losh score [FOLDER] --model A --model B` "
-        f"compares any: experiments, model files and {pretrained.MODEL}."
-    )
-    if pd.concat(scored.values())["rev"].isin(params).any():
-        lines.append(
-            "`--model` takes any name of the column experiment, and leaves the workspace alone "
-            "(`dvc exp apply` deletes edits that `dvc add` has not stored)."
-        )
-    return lines
-
-
-def _names(experiments: list[Experiment]) -> dict[str, str]:
-    """Return commit -> what DVC knows a scored experiment by; two commits may share a name."""
-    uses = Counter(one.name for one in experiments)
-    scored = (one for one in experiments if one.rev and one.scores)
-    return {one.rev: one.name if uses[one.name] == 1 else one.rev[:8] for one in scored}
 
 
 def _recorded(path: Path) -> dict[str, Any]:
@@ -170,10 +152,10 @@ def _lines(everything: pd.DataFrame, shown: pd.Index) -> pd.DataFrame:
 def _by_main_score(runs: pd.DataFrame) -> dict[str, pd.DataFrame]:
     """Return the runs by the score that compares their rows; those without one join the first."""
     scores = {
-        dataset: next((key for key in MAIN_SCORES if key in part and part[key].notna().any()), None)
+        dataset: main_score(part.dropna(axis="columns", how="all")) or None
         for dataset, part in runs.groupby("dataset")
     }
-    first = next((key for key in MAIN_SCORES if key in scores.values()), "")
+    first = main_score([*filter(None, scores.values())])
     groups = runs.groupby(runs["dataset"].map(scores).fillna(first), sort=False)
     return {str(score): part.dropna(axis="columns", how="all") for score, part in groups}
 
@@ -182,8 +164,7 @@ def _by_main_score(runs: pd.DataFrame) -> dict[str, pd.DataFrame]:
 def read_samples(rev: str, dataset: str) -> pd.DataFrame | None:
     """Read an experiment's table of samples, as Samples says; `rev` is "" for a run elsewhere."""
     name, _, split = dataset.partition(" ")
-    table = sample_table(name, rev) if rev else None
-    return table[table["split"] == split] if split and table is not None else table
+    return of_split(sample_table(name, rev) if rev else None, split)
 
 
 def effect(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, dict[str, Any]]:

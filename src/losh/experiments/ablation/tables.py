@@ -1,4 +1,4 @@
-"""The ablation's tables, in Markdown."""
+"""The details of the ablation in Markdown: by set, part and kind of expression, and every run."""
 
 import re
 
@@ -12,16 +12,13 @@ from losh.experiments.ablation.comparison import (
     differences,
     set_scores,
     sets_of,
-    summarise,
 )
-from losh.experiments.ablation.escaping import markdown_text
 from losh.experiments.ablation.results import COLUMNS, DATA, GROUP, SCORES
 from losh.experiments.ablation.rows import ROWS
+from losh.experiments.table import formats
 
 BESIDE = ("kinds.", "stability")
-"""Scores that are shown beside the main one."""
-_OF_USERS = ["base", "changes", "dataset", "set", "experiment"]
-"""The columns whose texts users choose."""
+"""Scores that get a table of their own."""
 _MEANINGS = {
     "pretrained": "is losh_sam2, without training",
     "base": "has no part of LoSh",
@@ -33,13 +30,11 @@ _TESTS = (
     "Behind a difference stand its 95 % interval over clips and, from two seeds on, its p over "
     "seeds. Bold is significant: p is below 0.05, and the interval, if any, excludes 0."
 )
-_ACCURACY = (
-    "Accuracy is how often the mask fits the described object better than all others in view."
-)
+_ACCURACY = "Right object is how often the mask fits the described object best of all in view."
 
 
 def markdown(runs: pd.DataFrame, score: str, samples: Samples) -> str:
-    """Write the tables: rows against the base, sets, parts, kinds of expressions, and every run.
+    """Write the tables: sets, parts, kinds of expressions, and every run.
 
     Args:
         runs: of `results.newest`, without empty scores.
@@ -49,29 +44,24 @@ def markdown(runs: pd.DataFrame, score: str, samples: Samples) -> str:
     tables, legend = [], []
     if score:
         kinds = [key for key in SCORES if key.startswith(BESIDE) and key in runs]
-        rows = summarise(runs, score).drop(columns=["low", "high"]).rename(columns={"mean": score})
-        beside = [*(key for key in ("j", "f") if score == "j_and_f" and key in runs), *kinds]
-        rows = rows.merge(runs.groupby(GROUP, sort=False)[beside].mean().reset_index(), on=GROUP)
-        by_kind = rows[GROUP]
+        by_kind = runs.dropna(subset=[score]).groupby(GROUP, sort=False)[kinds].mean().reset_index()
         for kind in kinds:
             by_kind = by_kind.merge(_minus_base(runs, kind, kind, samples), "left", GROUP)
         others = {row: other for row, (_, other) in ROWS.items() if other != "base"}
         parts = differences(runs, score, others, samples)[[*GROUP, "against", "text"]]
         tables = [
-            rows.merge(_minus_base(runs, score, score, samples), "left", GROUP),
             _by_set(runs, score, samples),
             parts.rename(columns={"text": f"{score}, minus it"}),
             by_kind.dropna(thresh=len(GROUP) + 1),
         ]
         legend = [f"`{row}` {what}." for row, what in _MEANINGS.items() if row in {*runs["row"]}]
-        legend += [_TESTS, _ACCURACY] if "accuracy" in tables[1] else [_TESTS]
+        legend += [_TESTS, _ACCURACY] if ACCURACY in tables[0] else [_TESTS]
     scores = [key for key in SCORES if key in runs and not re.search(r"_interval|^sets\.", key)]
-    notes = [*map(markdown_text, caveats(runs))]
-    data = [key for key in DATA if notes and key in runs and runs[key].nunique() > 1]
+    data = [key for key in DATA if caveats(runs) and key in runs and runs[key].nunique() > 1]
     every = runs.filter([*COLUMNS[:6], *scores, *data, "start", "state", "experiment"])
     every = every.replace({"state": {"success": ""}})
     shown = [" ".join(legend), *(_github(table) for table in tables if len(table))]
-    return "\n\n".join([*notes, *filter(None, shown), "Every run:", _github(every)])
+    return "\n\n".join([*filter(None, shown), "Every run:", _github(every)])
 
 
 def _minus_base(runs: pd.DataFrame, key: str, heading: str, samples: Samples) -> pd.DataFrame:
@@ -83,9 +73,8 @@ def _by_set(runs: pd.DataFrame, score: str, samples: Samples) -> pd.DataFrame:
     """Return a line per set of sentences and row; without sets, one with each row's accuracy."""
     sets, parts = sets_of(runs), []
     names = set_scores(runs, score) if len(sets) > 1 else [ACCURACY]
-    headings = {one: "accuracy" if one == ACCURACY else one for one in names}
     for name, prefix in sets.items():
-        keys = {prefix + one: headings[one] for one in names if prefix + one in runs}
+        keys = {prefix + one: one for one in names if prefix + one in runs}
         means = runs.groupby(GROUP, sort=False)[[*keys]].mean().dropna(how="all").reset_index()
         part = means[GROUP].assign(set=name if len(sets) > 1 else "")
         for key, heading in keys.items():
@@ -102,10 +91,6 @@ def _github(table: pd.DataFrame) -> str:
         table[name] = table[name].map("{:.3f}".format, na_action="ignore")
     table = table.astype(object).fillna("").astype(str)
     table["changes"] = (table["changes"] + " " + table.pop("weights")).str.strip()
-    for name in table.columns.intersection(_OF_USERS):
-        table[name] = table[name].map(markdown_text)
-    filled = [name for name in table if name in ("base", "row") or (table[name] != "").any()]
-    names = [name.replace("kinds.", "").replace(".mean_iou", "") for name in filled]
-    return table[filled].to_markdown(
-        index=False, headers=names, disable_numparse=True, tablefmt="github"
-    )
+    names = (name.replace("kinds.", "").replace(".mean_iou", "") for name in table)
+    columns = formats.filled([*zip(names, table.T.to_numpy().tolist(), strict=True)])
+    return formats.markdown(columns, [name for name, _ in columns if ", minus " in name])

@@ -48,7 +48,7 @@ class Plan:
 
 
 def plan_for(
-    model: Candidate, dataset: Dataset, params: Params, prepare: Prepare, code: StartingCode
+    model: Candidate, dataset: Dataset, params: Params, prepare: Prepare, code: StartingCode | None
 ) -> Plan:
     """Prepare a model's data. A run has its own settings, and all other models today's."""
     config, run, changes = model.file.config, model.commit, list[str]()

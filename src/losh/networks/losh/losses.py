@@ -8,7 +8,7 @@ Shape letters: P matched pairs of an expression and a query, the others as in
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Any
 
 import torch
 import torch.nn.functional as F
@@ -24,7 +24,6 @@ EMPTY_CELL = 0.2
 """Weight of an encoder cell without the referred object (ours)."""
 _CHUNK = 2**23
 """Mask logits that the matching enlarges at once, unless one frame has more."""
-Form = Literal["hard", "soft"]
 
 
 @dataclass(frozen=True)
@@ -108,13 +107,13 @@ def dice_loss(logits: Tensor, masks: Tensor) -> Tensor:
     return (1 - (2 * overlap + 1) / (probability.sum((1, 2)) + masks.sum((1, 2)) + 1)).sum()
 
 
-def intersection_coefficient(long: Tensor, short: Tensor, form: Form) -> Tensor:
+def intersection_coefficient(long: Tensor, short: Tensor, form: str) -> Tensor:
     """Return how much of the long mask lies inside the short one: logits [..., H, W] -> [...]."""
     return 1 - nn.intersection_loss(long, short, "none", form=form)
 
 
 def intersection_loss(
-    long: Tensor, short: Tensor, form: Form, counted: Tensor | None = None
+    long: Tensor, short: Tensor, form: str, counted: Tensor | None = None
 ) -> Tensor:
     """Sum `losh.nn.intersection_loss` over matched pairs: logits [P, H, W] twice -> scalar.
 

@@ -3,8 +3,8 @@
 import re
 import unicodedata
 
-_MARKDOWN = re.compile(r"[|*`<\\$~&]|\](?=[(\[])|(?<![^\W_])_|_(?![^\W_])")
-"""Within a word, an underscore means nothing; nor do brackets that no address follows."""
+_MARKDOWN = re.compile(r"[|*`<\\$~]|&(?=#?\w+;)|\](?=[(\[])|(?<![^\W_])_|_(?![^\W_])")
+"""Within a word, an underscore means nothing; nor do brackets without an address, or a lone &."""
 _GREEK = (
     "alpha beta gamma delta varepsilon zeta eta theta iota kappa lambda mu nu xi mathit{o} pi rho "
     "varsigma sigma tau upsilon varphi chi psi omega"

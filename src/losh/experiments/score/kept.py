@@ -1,0 +1,78 @@
+"""Find the masks that the stage evaluate or `losh score` has kept of a run; no network is run."""
+
+from dataclasses import replace
+from pathlib import Path
+from typing import NoReturn
+
+from losh.core.media.stores import FrameStore
+from losh.core.params import FramesParams, Params, ShortTextParams
+from losh.core.runtime.layout import DEFAULT_MODEL
+from losh.core.runtime.ranks import Rank
+from losh.core.stage.entry import scratch_of
+from losh.errors import UserError
+from losh.evaluate.evaluation import epoch_file, predict_dataset
+from losh.evaluate.given_masks import GivenMasks
+from losh.evaluate.protocols import protocol_of
+from losh.evaluate.request import Request
+from losh.evaluate.setup import DatasetSetup
+from losh.experiments.score.commits import Commit
+from losh.experiments.score.datasets import Dataset
+from losh.experiments.score.models import find_candidate
+from losh.experiments.score.plan import plan_for
+from losh.experiments.shown_masks import scored_masks
+from losh.experiments.side_by_side import Masks
+from losh.inference.finished_parts import FinishedParts, scored_folder
+from losh.inference.job import Job, ModelFile
+from losh.inference.predict import predict
+from losh.report.earlier import ComparedRun
+
+_DATA = Path("data")
+
+
+class _OfTheStages(Dataset):
+    """A dataset as the stages have prepared it."""
+
+    @property
+    def has_windows(self) -> bool:
+        """See Dataset."""
+        return FrameStore(_DATA / "frames" / self.name).index["protocol"] == "a2d"
+
+
+def kept_masks(
+    params: Params, run: ComparedRun | None, store: FrameStore, whole_videos: bool, folder: Path
+) -> Masks:
+    """Return a run's masks of the frames in data/; None is the workspace's run.
+
+    Args:
+        folder: takes a copy of a commit's model.
+
+    Raises:
+        UserError: they are not kept, or would be of other frames, short texts or code.
+    """
+    name, scratch = store.root.name, scratch_of(params)
+
+    def lacking() -> NoReturn:
+        raise UserError(f"the masks of {run.name if run else 'this run'} are not kept")
+
+    def prepared(frames: FramesParams, texts: ShortTextParams | Commit) -> Path:
+        return _DATA if (frames, texts) == (params.frames, params.short_text) else lacking()
+
+    if run:
+        dataset = _OfTheStages(name, params.datasets[name], params.frames, scratch)
+        plan = plan_for(find_candidate(run.commit, folder, Path()), dataset, params, prepared, None)
+        data, request = lacking() if plan.marks else (plan.data, plan.request)
+    else:
+        epoch = None if params.train.start.masks else params.evaluate.epoch
+        file = ModelFile.of(DEFAULT_MODEL.with_name(epoch_file(epoch)) if epoch else DEFAULT_MODEL)
+        job = Job(file, params.evaluate, store, _DATA, None, params.zero_shot, scratch)
+        data = DatasetSetup(store, _DATA, params.evaluate, Rank(), _DATA)
+        request = Request(job, keeps=True)
+    if request.masks:
+        return scored_masks(GivenMasks(request.masks, data), data)
+    if not (kept := scored_folder(scratch, request.folder_name())).is_dir():
+        lacking()
+    # Today's code reads what any commit's has kept.
+    request = replace(request, job=replace(request.job, load=lacking), predict=predict)
+    protocol = protocol_of(store.index, whole_videos)
+    masks = predict_dataset(data, request, protocol, data.expressions(), FinishedParts(kept))
+    return scored_masks(masks, data)

@@ -1,0 +1,1 @@
+"""The table and the verdict of `losh compare`, `losh score` and `losh ablation show`."""
