@@ -117,9 +117,6 @@ class ExpressionRow:
     """Of a user's whole video: predictor -> its J and F, and `Areas` where the object is shown."""
     metrics: dict[str, float] = field(default_factory=dict, kw_only=True, hash=False)
     """Of `MASK_METRICS`, which the table has as its last columns."""
-    seconds: float | None = field(default=None, kw_only=True, compare=False)
-    had_cache: bool = field(default=False, kw_only=True, compare=False)
-    """See `Cost`."""
 
     @property
     def overlap(self) -> float | None:

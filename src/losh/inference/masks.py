@@ -23,10 +23,6 @@ Form = Literal["samples", "videos", "label_maps"]
 class Cost:
     """How a video or batch was predicted."""
 
-    seconds: float | None = None
-    """Per frame, for all its sentences; None for given masks."""
-    had_cache: bool = False
-    """Whether earlier stages had done a part of the work, which `seconds` then lacks."""
     lowered_to: int | None = None
     """Frames per chunk or samples per batch, where memory ran out for the asked number."""
 

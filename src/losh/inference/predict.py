@@ -20,7 +20,6 @@ from losh.core.reuse.items import read_item, row_of, write_item
 from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.ranks import Rank
-from losh.core.runtime.stopwatch import Stopwatch
 from losh.data.clips.samples import Sample, build_samples
 from losh.errors import NotFinite, UserError
 from losh.inference.finished_parts import FinishedParts, Part, read_masks
@@ -132,7 +131,7 @@ class _Step:
         if self._reads_windows:
             return self.keep(key, rows, masks := self._by_windows(pd.DataFrame(rows)), masks.cost)
         stored = StoredVideo(self.store, video)
-        with Stopwatch() as watch, tf32_products(self.job.params.tf32):
+        with tf32_products(self.job.params.tf32):
             track = partial(_track, stored, sentences, dict(sizes), order)
             masks, chunk = within_memory(track, self.job.segmenter.tracker, stored.count)
         if chunk:
@@ -141,7 +140,7 @@ class _Step:
                 "at a time. That can change its scores; evaluate.chunk sets one length for all "
                 "videos"
             )
-        masks.cost = Cost(watch.seconds / stored.count, self.outputs.has(video), chunk)
+        masks.cost = Cost(chunk)
         return self.keep(key, rows, masks, masks.cost)
 
     def _by_windows(self, expressions: pd.DataFrame) -> VideoMasks:
@@ -212,16 +211,14 @@ class _Step:
     ) -> Iterator[tuple[list[Sample], list[SampleMasks]]]:
         """Yield each batch with its masks; of one with skipped samples, the others."""
         batch_of = {sample: batch for batch in batches for sample in batch}
-        model, waiting, watch = self.job.segmenter, dict[Sample, SampleMasks](), Stopwatch()
+        model, waiting = self.job.segmenter, dict[Sample, SampleMasks]()
 
         def finished(batch: list[Sample]) -> tuple[list[Sample], list[SampleMasks]]:
-            frames = {(one.video, frame_of(one)) for one in batch}
-            lowered = min(wanted.halved, default=None)
-            cost = Cost(watch.lap() / len(frames), self.outputs.has(batch[0].video), lowered)
+            cost = Cost(min(wanted.halved, default=None))
             return batch, [replace(waiting.pop(one), cost=cost) for one in batch]
 
         with tf32_products(self.job.params.tf32):
-            for sample, one in watch.timing(model.annotated_frames(wanted)):
+            for sample, one in model.annotated_frames(wanted):
                 waiting[sample] = _sample_masks(one)
                 if all(other in waiting for other in batch_of[sample]):
                     yield finished(batch_of[sample])

@@ -19,7 +19,6 @@ from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.parallel import WorkerRequirements
-from losh.core.runtime.stopwatch import Stopwatch, add_reused
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
@@ -108,9 +107,7 @@ class Searches:
         root = video.store.root
         table = self._table(root.parents[1] / "short_text" / f"{root.name}.csv")
         task = self.task(video.store, video.name, Search(table[table["video"] == video.name]))
-        if not must_recompute() and (kept := read_item(task.target, by_contents=True)):
-            add_reused(kept["seconds"])
-        else:
+        if must_recompute() or not read_item(task.target, by_contents=True):
             write_item(task.target, find_in_stored_video(root, self.model, self.params, task))
         return read_candidates(task.target)
 
@@ -225,18 +222,17 @@ def refuse_part_of_text(rule: str) -> None:
 
 def find_in_stored_video(
     root: Path, model: str, params: ZeroShotParams, task: Task
-) -> dict[str, float]:
-    """Write the candidates of a video in data/frames/<name>, `root`; return the `seconds`."""
+) -> dict[str, int]:
+    """Write the candidates of a video in data/frames/<name>, `root`; return its item's row."""
     store, name = FrameStore(root), task.video
     video = SomeFrames(store, name, task.frames) if task.frames else StoredVideo(store, name)
-    with Stopwatch() as watch:
-        candidates = find_in_video(model, params, video, task.expressions)
+    candidates = find_in_video(model, params, video, task.expressions)
     if task.frames:
         for candidate in chain.from_iterable(candidates.values()):
             masks = dict(zip(video.indices, candidate.masks, strict=True))
             candidate.masks = [masks.get(t) for t in store.videos[name]["stored"]]
     write_candidates(task.target, candidates)
-    return {"seconds": watch.seconds}
+    return {"sentences": len(candidates)}
 
 
 def find_in_video(
