@@ -12,7 +12,7 @@ from dvc.cli import main as dvc
 from fixtures.repository import ROOT
 
 from losh.core.runtime.files import write_json
-from losh.evaluate.main_scores import main_scores
+from losh.evaluate.main_scores import main_keys, main_score, main_scores
 
 JF = {"j_and_f": 0.5, "j": 0.4, "f": 0.6}
 IOU = {"mean_iou": 0.7, "overall_iou": 0.6}
@@ -32,6 +32,11 @@ DEFAULT = json.loads((ROOT / "metrics/eval/moving_shapes.json").read_text())
 )
 def test_each_protocol_has_at_most_three_of_a_split(scores, main):
     assert main_scores("clips", scores) == {"main": {"clips": main}}
+
+
+def test_the_main_score_comes_first_everywhere():
+    assert main_keys([IOU | JF])[0] == main_score(IOU | JF) == "j_and_f"
+    assert main_keys([IOU])[0] == main_score(IOU) == "mean_iou"
 
 
 def test_the_manuals_commands_print_three_scores(tmp_path, monkeypatch, capsys):

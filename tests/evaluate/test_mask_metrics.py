@@ -17,8 +17,8 @@ from losh.evaluate.mask_metrics import MASK_METRICS, measure_mask
 from losh.evaluate.metric_names import _TAKEN, YIELDING
 from losh.evaluate.protocols import PUBLISHED, AnnotatedFrames
 from losh.evaluate.setup import ExpressionRow, Result
-from losh.experiments import runs
 from losh.experiments.ablation import results
+from losh.experiments.table.layout import HEADINGS
 
 
 @pytest.fixture(scope="module")
@@ -100,7 +100,7 @@ def test_the_taken_names_cover_the_tables_and_what_is_added_to_a_protocols_score
     model, copied_data, tmp_path, monkeypatch
 ):
     row = [field.name for field in fields(ExpressionRow)]
-    names = {*row[: row.index("found")], *results.COLUMNS, *results.DATA, *runs.SCORES.values()}
+    names = {*row[: row.index("found")], *results.COLUMNS, *results.DATA, *HEADINGS.values()}
     names |= {key.partition(".")[0] for key in results.SCORES if "_interval" not in key}
     names -= {"per_expression", "davis_unsupervised"}  # sections of one protocol
     monkeypatch.setattr(AnnotatedFrames, "score", lambda *_: Result({"mean_iou": 1.0}))

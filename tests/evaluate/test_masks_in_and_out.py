@@ -18,6 +18,7 @@ from losh.core.media.stores import FrameStore
 from losh.data.clips.samples import read_expressions
 from losh.evaluate.bootstrap import paired_intervals, read_table
 from losh.evaluate.mask_files import MaskFiles
+from losh.experiments.shown_masks import written_masks
 from losh.experiments.side_by_side import SideBySide
 
 FIRST = "valid000000/0/00000.png"
@@ -203,10 +204,13 @@ def test_samples_are_chosen_by_name_or_by_their_difference(truths):
     score(truths)
     runs = {"now": OUT, "before": Path("before")}
     tables = (read_table(run / "expressions.csv") for run in runs.values())
-    both = SideBySide(FrameStore(Path("data/frames/d")), *tables)
-    assert [*map(both.name_of, both.extremes())] == ["valid000000/0/00010"]
+    both = SideBySide(store := FrameStore(Path("data/frames/d")), [*tables])
+    files = {x: written_masks(MaskFiles(run / "masks.zip"), store) for x, run in runs.items()}
+    (differing,) = both.differing()
+    assert (
+        both.draw(differing, files).name == "valid000000/0" == both.draw(both.worst()[0], {}).name
+    )
     names = "valid000000", "valid000000/0", FIRST, "valid00000", "valid000000/0/0"
-    assert [len(both.named(name)) for name in names] == [12, 3, 1, 0, 0]
-    files = {name: MaskFiles(run / "masks.zip") for name, run in runs.items()}
-    case = both.draw(both.named(FIRST)[0], files)
-    assert [(x["label"], x["iou"]) for x, _ in case.tiles[1:]] == [("now", 0), ("before", 1)]
+    assert [sum(len(x.frames) for x in both.named(name)) for name in names] == [12, 3, 1, 0, 0]
+    rows = both.draw(both.named(FIRST)[0], files).rows[1:]
+    assert [(x, tiles[0][1]) for x, tiles in rows] == [("now", "IoU 0.00"), ("before", "IoU 1.00")]

@@ -19,8 +19,10 @@ from losh.experiments.ablation.picture import draw
 from losh.experiments.ablation.results import newest, params_digest, read_table, runs_of
 from losh.experiments.ablation.rows import BASE, RULE, SEED, SWITCHES, name_of, plan, row_of
 from losh.experiments.ablation.show import effect, show
+from losh.experiments.ablation.standings import standings
 from losh.experiments.ablation.tables import markdown
 from losh.experiments.runs import Experiment
+from losh.experiments.table.standings import Gain
 
 PARAMS = check_params(shipped(evaluate__rule="mean"))
 """The rule is the one that the rows start from, whatever params.yaml ships."""
@@ -202,7 +204,9 @@ def test_seeds_are_compared_pair_by_pair(tmp_path):
     assert whole["base"] == [0.1, 0.3, 0.2] and whole["losh"] == [0.2, 0.5, 0.5]
     assert whole["difference"] == 0.2 and whole["low"] == pytest.approx(0.2 - half, abs=1e-3)
     text = markdown(runs, "mean_iou", samples)
-    assert text.count(f"| {gain.text} ") == 2  # all expressions, and the plain ones
+    assert text.count(f"| {gain.text} ") == 1  # the plain expressions
+    (rows,) = standings(runs, "mean_iou", samples, {})
+    assert rows.gains["mean_iou"]["all (LoSh)"] == gain.gain
     (alone,) = differences(runs, "mean_iou", {"all": "base"}, lambda *_: None).itertuples()
     assert alone.text == "+0.200 (+0.150, +0.250 unpaired, p 0.074)"  # 0.05 is 0.03 and 0.04
     draw(runs, "mean_iou", tmp_path / "bars.png")
@@ -262,7 +266,7 @@ def test_shares_of_the_gradient_follow_the_weights(tiny_data: Path, untrained: P
     ],
 )
 def test_more_than_chance_means_other_seeds_and_other_clips(p_value, interval, bold):
-    assert gain_text(0.1, p_value, interval).startswith("**+0.100**") is bold
+    assert gain_text(Gain(0.1, interval, p_value)).startswith("**+0.100**") is bold
 
 
 def test_the_recorded_effect_is_that_of_the_default():

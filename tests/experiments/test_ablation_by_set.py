@@ -15,8 +15,10 @@ from PIL import Image
 
 from losh.core.configuration import check_params
 from losh.core.dotted import flat
+from losh.experiments.ablation.results import read_table
 from losh.experiments.ablation.rows import SEED, plan
 from losh.experiments.ablation.show import show
+from losh.experiments.ablation.tables import markdown
 from losh.experiments.model_file import experiment_model
 from losh.experiments.runs import Experiment
 from losh.train.short_texts import SHORTENED
@@ -67,7 +69,8 @@ def shown(tmp_path, monkeypatch, capsys):
 
 @pytest.mark.usefixtures("two_clips_suffice")
 def test_each_set_has_both_scores_with_both_tests(shown):
-    said = re.sub(" +", " ", shown())
+    shown()
+    said = re.sub(" +", " ", Path("metrics/ablation.md").read_text())
     assert (
         "| looks | 0.700 | **+0.200** (+0.200, +0.200, p 0.000) "
         "| 0.600 | **+0.100** (+0.100, +0.100, p 0.000) |"
@@ -76,7 +79,8 @@ def test_each_set_has_both_scores_with_both_tests(shown):
         r"| a\|\$\_\$ | 0.400 | **-0.100** (-0.100, -0.100, p 0.000) | 0.450 | **-0.050** " in said
     )
     assert Image.open("metrics/ablation.png").height > 400  # the sets' differences are drawn too
-    assert "| looks | 0.700 | **+0.200**" in re.sub(" +", " ", shown(is_here=False))
+    stored = markdown(read_table(Path("metrics/ablation.csv")), "mean_iou", samples)
+    assert "| looks | 0.700 | **+0.200**" in re.sub(" +", " ", stored)
 
 
 @pytest.mark.parametrize("began_with_ours", [False, True])
@@ -92,7 +96,8 @@ def test_the_shipped_runs_stay_out_of_a_users_table(shown, began_with_ours):
         shown(is_here=False)
     said = shown(dataset="moving_shapes", rows=["all"])
     assert "0.550" in said and "0.610" not in said and "left out" not in said
-    assert "0.610" not in Path("metrics/ablation.tex").read_text()
+    assert re.findall(r"\$(\d\d\.\d) ", Path("metrics/ablation.tex").read_text())[0] == "55.0"
+    assert "61.0" not in Path("metrics/ablation.tex").read_text()
     lines = len(pd.read_csv("metrics/ablation.csv"))
     assert lines == 3 + began_with_ours * len(pd.read_csv(ours))
     assert Path("metrics/losh_effect.json").read_text() == effect
@@ -114,7 +119,7 @@ def test_other_datasets_are_counted_and_their_records_stay(shown):
 def test_a_dataset_without_runs_gets_no_table_of_another(shown):
     Path("metrics/default_ablation.csv").rename("metrics/ablation.csv")
     said = shown(is_here=False)
-    assert "have no run" in said and "|" not in said
+    assert "have no run" in said and "---" not in said
 
 
 @pytest.mark.parametrize("shortened", [0.01, 0.5])

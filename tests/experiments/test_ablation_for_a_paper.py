@@ -16,12 +16,12 @@ from losh.core.configuration import check_params, parse_yaml
 from losh.core.dotted import flat, with_values
 from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.comparison import differences
-from losh.experiments.ablation.escaping import latex_text, markdown_text
 from losh.experiments.ablation.picture import draw
 from losh.experiments.ablation.results import newest, params_digest, runs_of
 from losh.experiments.ablation.rows import SEED, plan
 from losh.experiments.ablation.show import show
 from losh.experiments.runs import Experiment
+from losh.experiments.table.escaping import latex_text, markdown_text
 from losh.report.control import recorded_control
 
 pytestmark = pytest.mark.usefixtures("two_clips_suffice")
@@ -110,21 +110,34 @@ def test_without_the_video_tool_the_other_rows_run(monkeypatch, capsys, tmp_path
 
 def test_whole_videos_are_compared_by_j_and_f_and_the_best_row_is_named(shown):
     said = shown(experiments(changes=["train.epochs=2"]))
-    first = next(line for line in said.splitlines() if line.startswith("| losh_sam2 | pretrained"))
-    assert "| 0.700 |" in first and "| +0.400 (+0.360, +0.440) |" in first
-    assert (
-        "(losh_sam2)` is the best of these 3 rows (J&F 0.700; the next, "
-        "`all (LoSh)`, has 0.350): use it by `losh predict VIDEO SENTENCE --model losh_sam2`."
-    ) in said
-    assert "| 0.500 | **+0.200** (+0.180, +0.220, p 0.001) |" in said  # the set `looks`
+    first = next(line for line in said.splitlines() if line.startswith("pretrained"))
+    assert first.startswith("pretrained (losh_sam2) 0.700 +0.400 [+0.360, +0.440]")
+    assert "(losh_sam2) gives the best masks" in said
+    assert "`losh predict VIDEO SENTENCE --model losh_sam2`" in said
+    page = re.sub(" +", " ", Path("metrics/ablation.md").read_text())
+    assert "| 0.500 | **+0.200** (+0.180, +0.220, p 0.001) |" in page  # the set `looks`
+    assert "(losh_sam2) gives the best masks" in page
     assert pd.read_csv("metrics/ablation.csv")["row"].tolist().count("pretrained") == 1
-    assert "(losh_sam2)` is the best of" in shown([])  # from the CSV
+    assert "(losh_sam2) gives the best masks" in shown([])  # from the CSV
+
+
+def test_the_highest_mean_is_no_winner_without_its_test(shown, monkeypatch):
+    runs = experiments(["base", "all"])
+    assert "all (LoSh) gives the best masks" in shown(runs)
+    monkeypatch.setitem(CLIPS, "a", -1.0)  # the gain is reversed in one clip
+    said = shown(runs)
+    assert "cannot tell whether all (LoSh) is better than base" in said and "best" not in said
+
+
+def test_five_rows_take_at_most_20_lines(shown):
+    runs = experiments() + experiments(["base", "all"], ["train.epochs=2"])[1:]
+    lines = shown(runs).splitlines()
+    assert sum("0.3" in line or "0.700" in line for line in lines) >= 5 and len(lines) <= 20
 
 
 def test_a_trained_row_is_used_with_its_rule_and_first_seed(shown):
     said = shown(experiments(["base", "all"], ["evaluate.rule=product"]))
     assert re.search(r"--model ablation-sgmg-all-0-\w+ --rule product`", said)
-    assert "`losh score [FOLDER] --model A --model B`" in said
     assert "its model is not in this clone" in shown([])
 
 
@@ -187,20 +200,21 @@ def test_runs_of_another_scoring_get_no_test_and_no_best_row(shown):
     Path("metrics").mkdir()
     runs.drop(columns="rev").to_csv("metrics/ablation.csv", index=False)
     said = shown(experiments(["base"], ["train.epochs=2"], [0]))
-    assert "no row can be called the best" in said and "gives the best" not in said
+    assert "No winner is named" in said and "gives the best" not in said
     table = Path("metrics/ablation.tex").read_text()
-    assert r"$+0.050^\dagger$" in table and "the scored samples differ" in table
+    assert "$+5.0$ & not tested" in table and "mathbf" not in table
+    assert "the scored samples differ" in table
 
 
 def test_the_latex_table_has_the_numbers_and_can_be_typeset(shown):
-    said = shown(experiments(changes=["short_text.overrides=$1_$|%.csv"]) + experiments()[1:])
-    rows = [line for line in said.splitlines() if line.startswith("| ")][:7]
+    shown(experiments(changes=["short_text.overrides=$1_$|%.csv"]) + experiments()[1:])
+    page = Path("metrics/ablation.md").read_text()
+    rows = [line for line in page.splitlines() if line.startswith("| ")][:7]
     assert len({len(re.findall(r"(?<!\\)\|", line)) for line in rows}) == 1
-    table = Path("metrics/ablation.tex").read_text()
-    assert r"Row & J & F & J\&F & $\Delta$ base & 95\,\% interval & $p$ \\" in table
-    assert (
-        r"all (LoSh) & 0.300 & 0.400 & 0.350 $\pm$ 0.002 & $\mathbf{+0.050}$ & $[+0.045, +0.055]$"
-    ) in table.replace("0.003", "0.002")  # the deviation is 0.0025
+    table = Path("metrics/ablation.tex").read_text().replace(r"\pm 0.3", r"\pm 0.2")  # it is 0.25
+    assert r"Model & J\&F & mIoU & J & right object \\" in table
+    assert r"all (LoSh) & $35.0 \pm 0.2$ & $85.0$ & $30.0$ & $52.5$ \\" in table
+    assert r"all (LoSh) & $+5.0\rlap{$^*$}$ & $[+4.5, +5.5]$ & \textless{}0.001" in table
     if not (shutil.which("pdflatex") and shutil.which("pdftotext")):
         pytest.skip("typesetting needs pdflatex and pdftotext")
     Path("paper.tex").write_text(
@@ -229,4 +243,5 @@ def test_greek_letters_and_signs_are_typeset_and_other_scripts_name_xelatex(show
 
 def test_users_text_stays_text():
     assert latex_text("a_b\n--50%") == r"a\_b -{}-{}50\%"
+    assert markdown_text("J&F &amp; &#38;") == r"J&F \&amp; \&#38;"
     assert markdown_text("my_clips=[1,2] _a_ [b](c)\n$d$") == r"my_clips=[1,2] \_a\_ [b\](c) \$d\$"

@@ -21,6 +21,10 @@ from losh.experiments.runs import read_experiments
 pytestmark = pytest.mark.integration
 
 
+def untested(gain, file, said):
+    return re.search(rf"{re.escape(gain)} +not tested", said) and f"or files: {file}." in said
+
+
 def test_two_projects_of_one_repository_keep_their_own_experiments(tmp_path):
     top = repository(tmp_path / "lab")
     one = Lab(top / "one", tmp_path).create()
@@ -46,7 +50,7 @@ def test_an_edit_between_two_rows_is_named_and_gives_no_gain(lab, is_committed):
         lab.commit()
     lab.now("--rows all")
     said, _, effects = lab.show()
-    assert "+0.300 (other code or files: net.py)" in said and not effects
+    assert untested("+0.300", "net.py", said) and not effects
     said = lab.now("--rows base all")
     assert "ran 1 experiments, and skipped 1" in said and "since they had other code: 1" in said
     said, table, effects = lab.show()
@@ -67,7 +71,7 @@ def test_a_row_runs_again_with_other_parameters_or_files_and_not_after_a_commit(
     start.write_text("second")
     assert "ran 1 experiments." in lab.now("--rows all")
     said, _, effects = lab.show()
-    assert "(other code or files: train.start_from)" in said and not effects
+    assert untested("", "train.start_from", said) and not effects
 
 
 def test_a_shallow_clone_and_other_parameters_lose_no_line(lab):
@@ -144,7 +148,7 @@ def test_an_edit_during_a_row_counts_from_the_next_row_on(lab):
     lab.meanwhile(f"printf 0.3 > {NET}")
     lab.now("--rows base all --seeds 1")  # `all` runs first, with 0.1
     said, _, effects = lab.show()
-    assert "+0.100 (other code or files: net.py)" in said and not effects
+    assert untested("+0.100", "net.py", said) and not effects
     (lab.root / NET).write_text("0.1")
     said = lab.now("--rows base all --seeds 1")
     assert "ran 1 experiments, and skipped 1" in said and said.count("run again") == 1

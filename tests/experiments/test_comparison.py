@@ -7,6 +7,7 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
+import pandas as pd
 import pytest
 import yaml
 from fixtures import fork_server
@@ -140,7 +141,7 @@ def test_what_is_not_in_the_cache_is_none(tmp_path, monkeypatch):
 def test_compare_shows_what_each_experiment_changed(root, capsys):
     def shown(*options: str) -> dict[str, str]:
         main(["compare", *options])
-        return {line.split()[0]: line for line in capsys.readouterr().out.splitlines()}
+        return {line.split()[0]: line for line in capsys.readouterr().out.splitlines() if line}
 
     rows = shown()
     assert "0.900" not in str(rows)
@@ -151,3 +152,32 @@ def test_compare_shows_what_each_experiment_changed(root, capsys):
         assert "dowdy-lamb" not in shown() and "dowdy-lamb" in shown("--all")
     finally:
         call(root, "git", "reset", "-q", "--soft", "HEAD~1")
+
+
+def test_compare_writes_the_named_runs_in_their_order(root, capsys, tmp_path):
+    files = [tmp_path / f"t.{end}" for end in ("csv", "md", "tex")]
+    labels = "--label", "a_b & 50%", "--label", "=two", "--label", "none"
+    outputs = [word for file in files for word in ("-o", str(file))]
+    main(["compare", "dowdy-lamb", "HEAD", "empty", *labels, *outputs])
+    assert re.search(r"^=two +0\.200 +-0\.100 +train.epochs=2$", capsys.readouterr().out, re.M)
+    rows = pd.read_csv(files[0])[["model", "mean_iou"]].to_numpy().tolist()
+    assert rows == [["a_b & 50%", 0.3], ["'=two", 0.2]]
+    assert "The data cannot tell whether a_b & 50% is better" in files[1].read_text()
+    table = files[2].read_text()
+    assert r"a\_b \& 50\% & $\mathbf{30.0}$ \\" in table and "=two & $-10.0$" in table
+
+
+@pytest.mark.parametrize(
+    ("words", "cause"),
+    [
+        ("nowhere", "'nowhere'"),
+        ("HEAD empty --label one", "--label"),
+        ("HEAD --all", "--all"),
+        ("empty -o t.md", "no run has scores"),
+        ("HEAD -o params.yaml", ".tex"),
+    ],
+)
+def test_compare_refuses_in_one_line(words, cause, root, capsys):
+    with pytest.raises(SystemExit) as stop:
+        main(["compare", *words.split()])
+    assert cause in f"{stop.value.code} {capsys.readouterr().err}" and not Path("t.md").exists()

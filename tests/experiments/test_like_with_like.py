@@ -90,7 +90,7 @@ def test_compare_names_a_datasets_only_split(monkeypatch, capsys):
     run = {}, {"mean_iou": 0.5, "samples": 2, "scored_samples": {"valid_u": "2 samples, aa"}}, {}
     shown_by_dvc(monkeypatch, workspace=run, main=run)
     compare()
-    assert "folder valid_u" in capsys.readouterr().out
+    assert "folder, valid_u" in capsys.readouterr().out
 
 
 def test_compare_marks_the_rows_of_other_data(monkeypatch, capsys):
@@ -103,12 +103,15 @@ def test_compare_marks_the_rows_of_other_data(monkeypatch, capsys):
         more=({}, *metrics(0.7, trained="9 expressions, zz")),
     )
     compare()
-    table, *notes = capsys.readouterr().out.strip().split("\n\n")
-    marks = [(SAMPLES in row, TRAINING in row) for row in table.splitlines()[2:]]
-    assert marks == [(True, False), *[(False, False)] * 5, *[(False, True)] * 2]
+    table, notes = capsys.readouterr().out.strip().split("\n\n")
+    marks = [(SAMPLES in row, TRAINING in row) for row in table.splitlines()[3:]]
+    assert marks == [(True, False), (False, False), (False, False), (False, True)]
+    assert "+0.100" in table and "+0.400" not in table, "other labels are no gain"
     both = "test: 1 sample, zz, against 2 samples, aa"
-    assert notes[0] == f"workspace, folder: {SAMPLES} from those of main ({both})"
-    assert len(notes) == 2
+    assert f"workspace: {SAMPLES} from those of main ({both})" in notes
+    assert notes.count("from those of") == 2 and f"No winner is named, since {SAMPLES}" in notes
+    models = "data/model/model.safetensors --model main --model same --model more"
+    assert f"`losh score --model {models}`" in notes
 
 
 @pytest.mark.parametrize("trained", ["4 expressions, cc", "5 expressions, zz"])
@@ -130,8 +133,8 @@ def test_the_ablation_says_so_also_of_runs_from_its_csv(trained, tmp_path, monke
         monkeypatch.setattr("losh.experiments.ablation.show.read_experiments", lambda **_: found)  # noqa: B023
         show()
         said = capsys.readouterr().out
-        assert (f"({TRAINING})" in said) == ("Not like with like" in said) == differs
-        assert ("**+0.20" in said) != differs and SAMPLES not in said
+        assert ("not tested" in said) == (f"folder test, {TRAINING}" in said) == differs
+        assert ("+0.200*" in said or "+0.201*" in said) != differs and SAMPLES not in said
     assert pd.read_csv("metrics/ablation.csv")["training_data"].nunique() == 1 + differs
     effect = json.loads(Path("metrics/losh_effect.json").read_text())["folder test"]["mttr"]
     assert effect.get("caveat") == (TRAINING if differs else None)

@@ -83,7 +83,9 @@ def compared(monkeypatch, capsys):
         monkeypatch.setattr(experiments, "dvc", lambda *_: json.dumps([here, head]))
         compare.compare()
         table, *notes = capsys.readouterr().out.strip().split("\n\n")
-        return table.splitlines()[2], "\n".join(notes)
+        (row,) = (line for line in table.splitlines() if line.startswith("workspace"))
+        lines = "\n".join(notes).splitlines()
+        return row, "\n".join(line for line in lines if line.startswith("workspace"))
 
     monkeypatch.setenv("COLUMNS", "200")
     return shown
@@ -215,6 +217,8 @@ def test_parameters_and_edits_during_a_training_are_shown(params, compared, caps
         "parameters": {"all": 2_500_000, "trained": 1_000},
         "code_changes": [{"step": 7, "files": ["train/monitor.py"], "keys": {"train.a": 3}}],
     }
+    run(training={"parameters": {"all": 2_000_000, "trained": 1_000}})
+    commit(Path(), "smaller")
     params = run(0.6, "b", training)
     row, notes = compared()
     assert "2.500 M" in row and "(resumed across an edit)" in row
@@ -232,28 +236,31 @@ def test_given_masks_are_never_shown_as_our_model(params, capsys):
     print_summary()
     for said in (capsys.readouterr().out, page_of(Path(), params)):
         assert "those of the masks in theirs.zip" in said and "LoSh" not in said
-    with one_line_error("--show needs", "evaluate.write_masks"):
+    with one_line_error("--show needs", "losh score"):
         write_comparison("HEAD", Path("out.html"), ["video/0"])
 
 
 @pytest.mark.parametrize(
     ("clips", "expected"),
-    [(8, ["right:same +0.500", "(+0.125, +0.875)"]), (7, ["mIoU +0.000", "too few clips"])],
+    [(8, "0.750 +0.500 [+0.125, +0.875]"), (7, "+0.000 too few clips 0.750")],
 )
-def test_the_shares_of_right_choices_are_shown_and_paired(clips, expected, monkeypatch):
+def test_the_shares_of_right_choices_are_shown_and_paired(clips, expected, monkeypatch, capsys):
     def entry(name, share):
         scores = {"pairs": {"mean_iou": 0.5, "sets.same_action.right_object": share}}
         data = {"pairs": experiments.RunData.of({"samples": 8}, {})}
         return experiments.Experiment(name, "success", "main", {}, scores, name, "main", data)
 
     def table(_, rev):
-        head = "video,expression_set,expression_id,frame,intersection,union,right_object"
+        head = "video,expression_set,expression_id,text,frame,intersection,union,right_object"
         rows = (
-            f"v{i},same_action,0,0,1,2,{int(i < (2 if rev == 'main' else 6))}" for i in range(clips)
+            f"v{i},same_action,0,a,0,1,2,{int(i < (2 if rev == 'main' else 6))}"
+            for i in range(clips)
         )
         return experiments.read_table("\n".join([head, *rows]).encode())
 
     monkeypatch.setattr(compare, "sample_table", table)
     both = [entry("main", 0.25), entry("idea", 0.75)]
-    assert "0.750" in compare._experiment_table(both, 120)
-    assert [*compare._differences(both)][-1][3:] == expected
+    monkeypatch.setattr(compare, "read_experiments", lambda _: both)
+    compare.compare()
+    said = " ".join(capsys.readouterr().out.split())
+    assert "right:same" in said and expected in said

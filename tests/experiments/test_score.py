@@ -107,7 +107,7 @@ def test_a_stopped_run_goes_on_without_a_project(untrained, predicted, monkeypat
         patch.setattr(Predictor, "run", stopping)
         command(untrained, folder=folder)
     predicted.clear()
-    assert command(untrained, folder=folder)["seconds_per_frame"][0] > 0
+    assert command(untrained, folder=folder)["sentences"][0] == 3
     assert predicted == ["the red square"]
     assert files() == before and [*Path().iterdir()] == [folder]
 
@@ -117,7 +117,7 @@ def test_a_stopped_run_goes_on_without_a_project(untrained, predicted, monkeypat
     [
         (8, lambda video: 4, "good gives the best masks."),
         (8, lambda video: 4 * (video == "v0"), "cannot tell whether good is better than b&d.zip"),
-        (7, lambda video: 4, "at least 8 videos or recordings. It is ahead of b&d.zip in 7"),
+        (7, lambda video: 4, "8 or more videos or recordings. It is ahead of b&d.zip in 7"),
     ],
 )
 def test_a_winner_is_named_only_if_the_data_tell(count, worse, verdict, capsys):
@@ -129,17 +129,19 @@ def test_a_winner_is_named_only_if_the_data_tell(count, worse, verdict, capsys):
     outputs = [word for end in ("csv", "md", "tex") for word in ("-o", f"t.{end}")]
     main(["score", "clips", "--model", "b&d.zip", "--model", "good", *outputs])
     said = capsys.readouterr().out
-    assert verdict in " ".join(said.split()) and "by set" in said and "by subject" in said
+    assert verdict in said and verdict in (page := Path("t.md").read_text())
+    assert "by set" in page and "by subject" in page
     table = pd.read_csv("t.csv")
-    good, bad = (row for _, row in table[table["by"] == "all"].iterrows())
+    bad, good = (row for _, row in table[table["by"] == "all"].iterrows())
     moved = np.mean([bool(worse(video)) for video in videos])
     assert (good["model"], good["j_and_f"]) == ("good", 1)
     assert bad["j"] == pytest.approx(1 - moved * 2 / 3, abs=1e-5)  # half of the rows overlap
     assert bad["difference"] == pytest.approx(bad["j_and_f"] - 1, abs=1e-5)
     assert (bad["low"] <= bad["difference"] <= bad["high"]) == (count == 8)
+    assert (good["against"], good["gain"]) == ("b&d.zip", -bad["difference"])
     assert table[table["by"] == "sentence"]["video"].iloc[0] == "v0"
     assert {*table[table["by"] == "set"]["group"]} == {"'=1+False", "'=1+True"}
-    assert r"b\&d.zip" in Path("t.md").read_text() and r"b\&d.zip &" in Path("t.tex").read_text()
+    assert "| b&d.zip " in page and r"b\&d.zip &" in Path("t.tex").read_text()
 
 
 def test_models_of_other_windows_share_a_table(untrained):

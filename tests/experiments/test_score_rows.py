@@ -234,15 +234,15 @@ def test_damaged_data_are_prepared_again(untrained):
     raw = yaml.safe_load(Path("params.yaml").read_text())
     raw["datasets"]["d"] = TINY_SHAPES | {"train_videos": 1, "test_videos": 2}
     Path("params.yaml").write_text(yaml.safe_dump(raw))
-    good = command(untrained).drop(columns="seconds_per_frame")
+    good = command(untrained)
     for file in Path("scratch/score").rglob("*.csv"):
         file.write_text("".join(file.read_text().splitlines(keepends=True)[:3]))
-    assert command(untrained).drop(columns="seconds_per_frame").equals(good)
+    assert command(untrained).equals(good)
     shutil.rmtree("scratch/evaluate")
     status = (file := next(Path("scratch/score").rglob("extract_frames/d/*.zip"))).stat()
     file.write_bytes(file.read_bytes()[:600] + b"damage" + file.read_bytes()[606:])
     os.utime(file, ns=(status.st_atime_ns, status.st_mtime_ns))
-    assert command(untrained).drop(columns="seconds_per_frame").equals(good)
+    assert command(untrained).equals(good)
 
 
 def test_a_folder_of_a_project_has_its_parameters(untrained, monkeypatch):

@@ -37,9 +37,9 @@ def test_the_guide_leads_to_both_rows_and_takes_own_weights(tmp_path):
             torch.save(own, root / "checkpoints/mynet.pth")
         said[line] = type_in(root, f"export COLUMNS=300; {line}", forked=True)
         assert "warning:" not in said[line]
-    table, differences, *_ = said["losh compare"].split("\n\n")
+    table = said["losh compare"].split("\n\n")[0]
     assert len(re.findall(r"^(alone|main|master) .* 0\.\d{3}", table, re.MULTILINE)) == 2
-    assert re.search(r"alone .* mIoU \S+ +\(\S+, \S+\)", differences) and "unscored" not in table
+    assert re.search(r"alone +\S+ +\S+ +\[\S+, \S+\]", table) and "unscored" not in table
     assert "starts from checkpoints/mynet.safetensors" in said[line]
     start = load_file(root / "checkpoints/mynet.safetensors")
     assert torch.equal(start["base.net.queries"], own["queries"])

@@ -107,4 +107,4 @@ def test_the_page_leads_from_clips_to_masks_and_a_table(tmp_path):
     runs = csv.DictReader((root / "metrics/ablation.csv").read_text().splitlines())
     assert {run["row"] for run in runs if run["dataset"].startswith("my_clips")} == ROWS
     table = (root / "metrics/ablation.md").read_text()
-    assert all(f"| {row} " in table and f"| {row} " in said["losh ablation show"] for row in ROWS)
+    assert all(f"| {row} " in table and f"\n{row} " in said["losh ablation show"] for row in ROWS)

@@ -18,13 +18,14 @@ _COLUMNS = """
     shortened_samples
     base row seed changes weights dataset start state rev training_data
     parameters amounts usual_amounts code edited settings
-    mIoU oIoU P@50 P@90 mAP J&F right:same right:other
+    mIoU oIoU P@50 P@90 mAP J&F J F right:same right:other
     by group model sentences difference low high against gain gain_low gain_high marks
 """
 """Further columns of expressions.csv, of the ablation's table, `losh compare` and `losh score`."""
 YIELDING = ("visible_frames", "visible_iou")
 """Columns of expressions.csv whose names a metric may take; see `column_of`."""
-_TAKEN = frozenset([*_SCORES.split(), *_COLUMNS.split(), *MARKS, "DAVIS J&F", "right object"])
+_HEADINGS = ("DAVIS J&F", "DAVIS J", "DAVIS F", "right object", "box accuracy")
+_TAKEN = frozenset([*_SCORES.split(), *_COLUMNS.split(), *MARKS, *_HEADINGS])
 
 
 def column_of(field: str) -> str:

@@ -236,10 +236,11 @@ def test_losh_score_gives_the_stages_scores_and_searches_nothing_again(study, mo
         ["score", "--model", "losh_sam2", "--model", "data/model/model.safetensors", "-o", "t.csv"]
     )
     table = pd.read_csv("t.csv").query("by == 'all'").set_index(["model", "split"])["j_and_f"]
-    for name, scores in (("losh_sam2", study[2]["untrained"]), (table.index[0][0], study[2])):
+    best = table[:, "test"].idxmax()
+    for name, scores in (("losh_sam2", study[2]["untrained"]), (best, study[2])):
         for split in ("valid", "test"):
             assert table[name, split] == pytest.approx(scores[split]["j_and_f"], abs=1e-4)
-    assert table.index[0][0] == "data/model/model.safetensors"
+    assert best == "data/model/model.safetensors"
 
 
 def test_summary_and_report_say_where_training_helped(study, capsys):

@@ -43,7 +43,7 @@ def announcing() -> Iterator[None]:
 
 @contextmanager
 def without_status() -> Iterator[None]:
-    """Run a stage's code for a command, without the stage's paths, advice and finished bars."""
+    """Run a stage's code for a command or a side result, without its status and finished bars."""
     token = _IN_A_STAGE.set(False)
     try:
         yield
@@ -61,15 +61,15 @@ class Progress(tqdm):
     """tqdm, with its arguments and methods, that writes whole lines where there is no terminal.
 
     The last line gives the count and the time; with `leave=False` there is none, so that short
-    work writes nothing. `disable=None` never writes to a log.
+    work writes nothing. That is the default `without_status`. `disable=None` never writes to a log.
     """
 
     _first: tuple[float, float] | None = None
     """The count and the time when work was first shown as done."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
+        options.setdefault("leave", _IN_A_STAGE.get())
         stream = options.get("file") or sys.stderr
-        options |= {} if _IN_A_STAGE.get() else {"leave": False}
         # A notebook is no terminal, but redraws a line like one.
         if not stream.isatty() and not type(stream).__module__.startswith("ipykernel"):
             options |= {"file": _Log(stream), "ncols": 0, "dynamic_ncols": False, "position": 0}

@@ -5,6 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from losh.core.dataset_traits import traits_of
+from losh.core.runtime.progress import say_status
 from losh.data.datasets.discovery import Discovery
 from losh.data.datasets.duplicate_parts import Candidate, require_agreeing, require_copy
 from losh.errors import some_of
@@ -57,7 +58,8 @@ def say_origins(
         lines.append(f"note: also found, and not read: {some_of(places, _SHOWN)}")
     is_given = traits_of(found.kind).is_in_one_place and found.root == found.source
     if not (whole.missing() or is_given):  # with a missing part, nothing is read yet
-        print(*lines, sep="\n")
+        for line in lines:
+            (print if line.startswith("note:") else say_status)(line)
 
 
 def _lines(part: str, own: list[Candidate], packed: list[Candidate]) -> Iterator[str]:

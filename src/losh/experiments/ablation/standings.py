@@ -52,8 +52,7 @@ def standings(
         best = rows.pop(one.best)
         for label, other in rows.items():
             one.leads[label] = difference(best, other, score, samples).get("gain", Gain(math.nan))
-        if caveat_of(part):
-            one.obstacle = "the runs are not like with like"
+        if one.obstacle:
             one.advice = "To run them alike, repeat your `losh ablation queue`."
         elif has_tool():
             one.advice = _way_to_use(one.best, best, params)
@@ -87,7 +86,8 @@ def _parts(runs: pd.DataFrame, score: str) -> Iterator[tuple[pd.DataFrame, Stand
         for split, decides in deciding_first([*splits.unique()]).items():
             part = own[splits == split].dropna(axis="columns", how="all")
             about = Standings(dataset=str(dataset), split=split, scores=part, decides=decides)
-            yield part, replace(about, against="the base", notes=caveats(part))
+            obstacle = "the runs are not like with like" * bool(caveat_of(part))
+            yield part, replace(about, against="the base", obstacle=obstacle, notes=caveats(part))
 
 
 def _compared(

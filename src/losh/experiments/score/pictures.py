@@ -41,7 +41,7 @@ class Pictures:
             chosen = [("shown", x) for name in self.show for x in both.named(name)]
         else:
             chosen = [("differ", x) for x in both.differing()]
-            chosen += [("worst", x) for x in both.worst()]
+            chosen += [("worst", x) for x in both.worst() if ("differ", x) not in chosen]
         for kind, shown in chosen:
             picture = both.draw(shown, masks)
             stem = "-".join([kind, one.dataset, *map(quoted, picture.name.rsplit("/", 2))])

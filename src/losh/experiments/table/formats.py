@@ -10,7 +10,7 @@ from tabulate import tabulate
 
 from losh.experiments.table.escaping import latex_text, markdown_text
 
-_PAGE_WIDTH, _PAGE_LINES, _LONGEST_NAME = 92, 36, 24
+_PAGE_WIDTH, _PAGE_LINES, _LONGEST_NAME = 84, 36, 24
 """What fits a page of LaTeX's class article, in characters and lines of the screen's table."""
 
 
@@ -73,7 +73,7 @@ def markdown(columns: Sequence[Column], marked_up: Sequence[str] = ()) -> str:
     return tabulate(zip(*cells, strict=True), header, "github", disable_numparse=True)
 
 
-def latex(names: Column, blocks: Sequence[Block], caption: str) -> list[str]:
+def latex(names: Column, blocks: Sequence[Block], caption: str, notes: str = "") -> list[str]:
     """Return `table` environments for booktabs, with the blocks side by side as far as they fit."""
     longest = max(len(_text(cell)) for cell in (names[0], *names[1]))
     tabulars = [
@@ -84,9 +84,10 @@ def latex(names: Column, blocks: Sequence[Block], caption: str) -> list[str]:
     return [
         "\n".join(
             [
-                r"\begin{table}[htbp]\centering\footnotesize\setlength{\tabcolsep}{3pt}",
+                r"\begin{table}[htbp]\centering\footnotesize\setlength{\tabcolsep}{4pt}",
                 rf"\caption{{{latex_text(caption)}}}\smallskip",
                 "\\par\\medskip\n".join(page),
+                *[rf"\par\smallskip\raggedright\scriptsize {latex_text(notes)}\par"] * bool(notes),
                 r"\end{table}",
             ]
         )
@@ -107,7 +108,7 @@ def _lines(block: Block) -> list[str]:
     cells = [[*map(_text, row)] for row in (header, *zip(*columns, strict=True))]
     head, *rows = tabulate(cells, (), "plain", disable_numparse=True, colalign=sides).split("\n")
     width = max(map(len, [title := _text(block.title), head, *rows]))
-    rule = "-" * min(width, max(len(title), len(head)))
+    rule = "-" * min(width, max(len(title), len(head), _LONGEST_NAME))
     return [line.ljust(width) for line in (title, head, rule, *rows)]
 
 
@@ -133,6 +134,7 @@ def _tabular(names: Column, blocks: list[Block], is_long: bool) -> str:
     head, *rows = (
         ragged + " & ".join(map(_latex_cell, row)) + r" \\"
         for row in (header, *zip(*columns, strict=True))
+        if any(row[1:])
     )
     return "\n".join(
         [

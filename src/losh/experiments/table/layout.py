@@ -84,13 +84,12 @@ def latex(*groups: Sequence[Standings]) -> str:
         scores = [Block(x.title, [_scores(x, key, labels) for key in x.scores]) for x in parts]
         what = "Scores in percent" + ", the highest in bold" * any(map(_has_best, parts))
         sizes = [f"{_sized(one)}." for one in parts if one.size]
-        tables += formats.latex(names, scores, " ".join([f"{what}.", *sizes, *_sentences(parts)]))
+        tables += formats.latex(names, scores, f"{what}.", " ".join(sizes + _sentences(parts)))
         gains = [Block(x.title, _gains(x, key, labels)) for x in parts for key in x.gains]
-        caption = " ".join([_legend(parts, " in percentage points"), *_notes(parts)])
+        caption = _legend(parts, " in percentage points")
         tables += formats.latex(names, [one for one in gains if one.columns], caption)
     advice = " If pdflatex lacks a letter, take XeLaTeX, fontspec and a font that has it."
-    letters = "".join(tables).replace("±", "")
-    return "\n\n".join([_PREAMBLE + advice * (not letters.isascii()), *tables]) + "\n"
+    return "\n\n".join([_PREAMBLE + advice * (not "".join(tables).isascii()), *tables]) + "\n"
 
 
 def _labels(parts: Sequence[Standings]) -> list[str]:
@@ -149,7 +148,7 @@ def _legend(parts: Sequence[Standings], unit: str = "") -> str:
     if not gains:
         return ""
     against = " or ".join(dict.fromkeys(one.against for one in parts if one.against))
-    text = f"Δ is the difference from {against}{unit}"
+    text = f"Δ is the difference{unit} from {against}"
     text += ", with a paired interval over videos." if any(x.interval for x in gains) else "."
     if any(not math.isnan(gain.p) for gain in gains):
         text += " p is over seeds, and * passes both tests."
@@ -157,20 +156,18 @@ def _legend(parts: Sequence[Standings], unit: str = "") -> str:
 
 
 def _sentences(parts: Sequence[Standings]) -> list[str]:
-    """Return the verdicts and the notes; with several, each names its dataset."""
-    verdicts = {one.title: one.verdict for one in parts if one.verdict}
-    has_several = sum(one.decides for one in parts) > 1
-    lines = [f"{title}: " * has_several + text for title, text in verdicts.items()]
-    if any(not math.isnan(x) for one in parts for x in one.deviations.values()):
-        lines.append("Scores are means over seeds, ± their standard deviation.")
-    return [*lines, *_notes(parts)]
+    """Return the verdicts and the notes."""
+    verdicts = _said_once([(one.title, [one.verdict]) for one in parts if one.decides])
+    has_seeds = any(not math.isnan(x) for one in parts for x in one.deviations.values())
+    seeds = ["Scores are means over seeds, with their standard deviation."] * has_seeds
+    return [*verdicts, *seeds, *_said_once([(one.dataset, one.notes) for one in parts])]
 
 
-def _notes(parts: Sequence[Standings]) -> list[str]:
-    """Say each note once, with its datasets unless all have it."""
-    datasets: dict[str, dict[str, None]] = {}
-    for one in parts:
-        for note in one.notes:
-            datasets.setdefault(note, {})[one.dataset] = None
-    count = len({one.dataset for one in parts})
-    return [f"{', '.join(own)}: " * (len(own) < count) + note for note, own in datasets.items()]
+def _said_once(texts: list[tuple[str, list[str]]]) -> list[str]:
+    """Return each text once, after the names that have it unless all do."""
+    names: dict[str, dict[str, None]] = {}
+    for name, own in texts:
+        for text in filter(None, own):
+            names.setdefault(text, {})[name] = None
+    count = len({name for name, _ in texts})
+    return [f"{' and '.join(own)}: " * (len(own) < count) + text for text, own in names.items()]
