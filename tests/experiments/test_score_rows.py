@@ -100,6 +100,22 @@ def test_a_run_predicts_with_its_own_code_or_is_marked(has_step, untrained, pred
     assert (PREDICT in marks[edited]) != has_step
 
 
+def test_a_runs_own_code_takes_the_masks_that_it_has_kept(untrained, monkeypatch, tmp_path):
+    make_squares(FOLDER, *SQUARES)
+    project()
+    shutil.copytree(ROOT / "src", "src")
+    usual, sign = (file := Path("src/losh", PREDICT)).read_text(), tmp_path / "predicted"
+    file.write_text(usual + EMPTYING.replace("return", f"open('{sign}', 'w').close()\n    return"))
+    run = run_of(untrained)
+    words = [sys.executable, "-m", "losh.cli", "score", "--model", str(MODEL)]
+    subprocess.run(words, env=os.environ | {"PYTHONPATH": str(Path("src").absolute())}, check=True)
+    sign.unlink()
+    file.write_text(usual)
+    assert whole(command(run), "j") == {run: 0} and not sign.exists()
+    monkeypatch.setenv("LOSH_REUSE", "0")
+    assert whole(command(run), "j") == {run: 0} and sign.exists()
+
+
 def test_a_run_of_given_masks_means_the_masks_that_it_scored(capsys):
     make_squares(FOLDER, *SQUARES)
     project()

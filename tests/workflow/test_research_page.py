@@ -58,31 +58,42 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
     training = json.loads((root / "metrics/train.json").read_text())
     assert training["loss"]["uncertainty"] > 0 and "dropped_start" not in training
     assert load_file(root / "data/model/model.safetensors")["base.context.weight"].any()
-    table, differences, *_ = said["losh compare"].split("\n\n")
+    table = said["losh compare"].split("\n\n")[0]
     rows = {line.split()[0]: line for line in table.splitlines()}
     assert "bases/sgmg/network.py, bases/sgmg/parameters.py" in rows["idea"]
     assert "workspace" not in rows, "it would repeat the row idea"
-    assert "(given masks)" in rows["theirs"] and ".py" not in rows["theirs"]
-    control, theirs = (re.findall(r"\d\.\d{3}", x) for x in (table.splitlines()[2], rows["theirs"]))
-    assert theirs == [*control[:4], control[5]] and float(control[0]) > 0.3, (
+    assert "(given masks)" in rows["theirs"]
+    control, idea, theirs = (
+        re.findall(r" (\d\.\d{3})(?! M)", x)
+        for x in (table.splitlines()[3], rows["idea"], rows["theirs"])
+    )
+    assert theirs == [*control[:2], control[3]] and float(control[0]) > 0.3, (
         "the same scores, and no mAP"
     )
-    assert re.search(r"theirs .* mIoU \+0\.000 +\(\+0\.000, \+0\.000\)", differences)
-    assert re.search(r"idea .* mIoU \S+ +\(\S+, \S+\)", differences)
-    assert any("given_masks" in text for line, text in said.items() if "metrics diff" in line)
+    assert re.search(r"theirs +\S+ +\+0\.000 +\[\+0\.000, \+0\.000\]", table)
+    assert re.search(r"idea +\S+ +\S+ +\[\S+, \S+\]", table)
+    paper = re.findall(
+        r"^(Control|With context) & \D+([\d.]+)", (root / "table.tex").read_text(), re.M
+    )
+    assert [float(x) for _, x in paper[:2]] == pytest.approx(
+        [100 * float(x[0]) for x in (control, idea)], abs=0.11
+    )
+    assert len([*root.glob("figures/*.pdf")]) == len([*root.glob("figures/*.png")]) > 0
+    diff = type_in(root, "dvc metrics diff idea theirs --targets metrics/main", forked=True)
+    assert "given_masks" in diff
     page = (root / "comparison.html").read_text()
     assert "are those of the masks in checkpoints/theirs.zip" in page
-    assert "over the same clips" in page and 'alt="theirs"' in page
+    assert "over the same clips" in page and 'alt="both runs on ms_test_0000/0"' in page
     assert any("no scores before training" in x for line, x in said.items() if "-n idea" in line)
     scored = pd.read_csv(root / "table.csv").query("by == 'all'").set_index("model")["mean_iou"]
-    stored = {"control": control[0], "idea": re.findall(r"\d\.\d{3}", rows["idea"])[0]}
+    stored = {"control": control[0], "idea": idea[0]}
     assert scored.to_dict() == pytest.approx({k: float(x) for k, x in stored.items()}, abs=6e-4)
     assert "control is run with its own code" in next(
         x for k, x in said.items() if "losh score" in k
     )
     assert "predict moving_shapes" in said["dvc exp run -n control -S evaluate.write_masks=true"]
     assert "predict moving_shapes" not in said["dvc exp run -n recall"]
-    assert " recall " in said["losh compare -A"].splitlines()[0]
+    assert " recall " in said["losh compare -A"].splitlines()[1]
     assert "recall" in json.loads((root / "data/evaluate/moving_shapes/intervals.json").read_text())
     assert "train:" not in said["dvc exp run -n recall"].partition("are in order")[2]
     code = "import losh; print(losh.shorten('large red circle not moving', 'action'))"
@@ -121,7 +132,7 @@ train("resumed")
 def test_a_new_loss_averaged_weights_and_tensorboard_survive_a_resume(tiny_data, tmp_path):
     root = clone(tmp_path / "clone")
     edits = EDIT.findall(PAGE.partition("## Other usual changes")[2])
-    assert len(edits) == 5
+    assert len(edits) == 6
     for name, diff in edits:
         apply_edit(root / name, diff)
     variables = os.environ | {"PYTHONPATH": f"{root / 'src'}:{ROOT / 'tests'}"}

@@ -39,8 +39,9 @@ def draw_masks(
     predicted: np.ndarray | None,
     truth: np.ndarray | None,
     opacity: float = OPACITY,
+    colour: tuple[int, int, int] = COLOUR,
 ) -> np.ndarray:
-    """Tint and outline the predicted mask in red, and outline the true mask in green.
+    """Tint and outline the predicted mask, and outline the true mask in green.
 
     Args:
         frame: uint8 [H, W, 3] RGB, at the size at which it is shown.
@@ -48,9 +49,9 @@ def draw_masks(
     """
     picture, size = frame.copy(), (frame.shape[0], frame.shape[1])
     if predicted is not None:
-        picture = overlay(frame, mask := resize_mask(predicted, size), opacity=opacity)
+        picture = overlay(frame, mask := resize_mask(predicted, size), colour, opacity)
         # This line lies inside the mask, and reaches further than a true outline on top of it.
-        _outline(picture, mask, COLOUR, outside=0, inside=6)
+        _outline(picture, mask, colour, outside=0, inside=6)
     if truth is not None:
         _outline(picture, resize_mask(truth, size), TRUTH, outside=2, inside=2)
     return picture

@@ -87,7 +87,7 @@ def compare(
     text = screen(comparisons, [row.label for row in rows], last)
     notes = [note for row in rows for note in _notes(row)]
     notes += [] if named else filter(None, [_baseline_note(found)])
-    print("\n".join([text + "\n" * bool(notes and "\n\n" not in text), *notes]))
+    print("\n".join([text, *notes]))
     if outputs and not comparisons:
         raise UserError(f"no run has scores for {outputs[0]}", "Run `dvc repro` first")
     for path in outputs:

@@ -19,6 +19,8 @@ from losh.experiments.figure import Picture, Tile
 
 EXTREMES, FRAMES, LONG_SIDE = 3, 3, 480
 """Sentences of each kind that are shown where none is chosen; most frames of each; their pixels."""
+MAGENTA = (255, 0, 255)
+"""Of predictions. Red would vanish on red objects, since the frames keep their colours."""
 _SENTENCE = [*SAMPLE[:-1], "instance", "text"]
 
 
@@ -87,7 +89,8 @@ class SideBySide:
             rows[0][1].append((draw_masks(frame, None, truth), self.names.frame(row.video, t)))
             for label, tiles in rows[1:]:
                 overlap = float(iou(*areas_of(masks[label][i] & counted, truth & counted)))
-                tiles.append((draw_masks(frame, masks[label][i], truth), f"IoU {overlap:.2f}"))
+                drawn = draw_masks(frame, masks[label][i], truth, colour=MAGENTA)
+                tiles.append((drawn, f"IoU {overlap:.2f}"))
         return Picture(self._name(shown), row.text, rows)
 
     def _chosen(self, samples: list[tuple[str, ...]], interest: pd.Series) -> list[Shown]:

@@ -5,8 +5,9 @@ release, so keep this module's name and what it reads.
 """
 
 import json
+import shutil
 import sys
-from contextlib import redirect_stdout
+from contextlib import redirect_stdout, suppress
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -15,12 +16,14 @@ import pandas as pd
 
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams, ShortTextParams, ZeroShotParams
+from losh.core.reuse.cache_key import may_reuse
 from losh.core.runtime.machine import keep_freed_memory
 from losh.core.runtime.progress import without_status
 from losh.core.runtime.ranks import Rank
 from losh.core.stage.startup import tune_process
 from losh.errors import UserError, friendly
-from losh.inference.finished_parts import FinishedParts
+from losh.evaluate.request import Request
+from losh.inference.finished_parts import FinishedParts, scored_folder
 from losh.inference.job import Job, ModelFile
 from losh.inference.predict import predict
 from losh.short_text.parse import parse_text
@@ -43,6 +46,11 @@ def _masks(asked: dict[str, Any]) -> dict[str, Any]:
         scratch=Path(asked["scratch"]),
     )
     table, kept = pd.DataFrame(asked["expressions"]), FinishedParts(Path(asked["folder"]))
+    # The stage may have kept these masks, under a name that only this commit's code can tell.
+    if may_reuse() and not any(Path(asked["folder"]).glob("*.json")):
+        own = scored_folder(job.scratch, Request(job, keeps=True).folder_name())
+        with suppress(OSError):
+            shutil.copytree(own, asked["folder"], dirs_exist_ok=True)
     return asdict(predict(job, table, asked["form"], kept, Rank()))
 
 

@@ -54,13 +54,19 @@ def filled(columns: Sequence[Column]) -> list[Column]:
 
 
 def plain(names: Column, blocks: Sequence[Block], width: int, last: Sequence[Column] = ()) -> str:
-    """Set blocks side by side as far as `width` allows; `last` ends the first table's lines."""
-    tables: list[str] = []
-    for some in [*_packed(len(_lines(Block("", [names]))[0]), blocks, width)] or [[]]:
-        ending = [Block("", [*last])] if last and not tables else []
-        parts = map(_lines, [Block("", [names]), *some, *ending])
-        tables.append("\n".join("   ".join(line).rstrip() for line in zip(*parts, strict=True)))
-    return "\n\n".join(tables).lstrip("\n")
+    """Set blocks side by side as far as `width` allows, and the others below.
+
+    Args:
+        last: further columns. Below the others, they have only the rows that are not empty.
+    """
+    first, blocks = Block("", [names]), [*blocks, *[ending := Block("", [*last])] * bool(last)]
+    tables = []
+    for some in [*_packed(len(_lines(first)[0]), blocks, width)] or [[]]:
+        lines = [*zip(*map(_lines, [first, *some]), strict=True)]
+        if some == [ending] and blocks[1:]:
+            lines = [line for line in lines if line[1].strip()]
+        tables.append("\n".join("   ".join(line).rstrip() for line in lines).lstrip("\n"))
+    return "\n\n".join(tables)
 
 
 def markdown(columns: Sequence[Column], marked_up: Sequence[str] = ()) -> str:

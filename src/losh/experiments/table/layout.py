@@ -60,7 +60,7 @@ def screen(
     table = formats.plain(("model", labels), blocks, width, filled(last))
     advice = dict.fromkeys(one.advice for one in parts if one.decides)
     lines = filter(None, [_legend(parts), *_sentences(parts), *advice])
-    return "\n\n".join(filter(None, [table, "\n".join(lines)]))
+    return "\n".join([table, "", *lines])
 
 
 def markdown(one: Standings) -> str:
