@@ -114,6 +114,15 @@ def test_compare_marks_the_rows_of_other_data(monkeypatch, capsys):
     assert f"`losh score --model {models}`" in notes
 
 
+def test_compare_shows_five_runs_in_at_most_20_lines(monkeypatch, capsys):
+    monkeypatch.setenv("COLUMNS", "80")
+    runs = {f"run{i}": ({"seed": i, "a" * 40: i}, *metrics(0.5 + i / 10)) for i in range(1, 5)}
+    shown_by_dvc(monkeypatch, workspace=({}, *metrics()), main=({}, *metrics()), **runs)
+    compare()
+    lines = capsys.readouterr().out.splitlines()
+    assert len(lines) <= 20 and sum(line.startswith("run4 ") for line in lines) == 2
+
+
 @pytest.mark.parametrize("trained", ["4 expressions, cc", "5 expressions, zz"])
 def test_the_ablation_says_so_also_of_runs_from_its_csv(trained, tmp_path, monkeypatch, capsys):
     params = tiny_params()

@@ -104,6 +104,8 @@ def test_a_runs_own_code_takes_the_masks_that_it_has_kept(untrained, monkeypatch
     make_squares(FOLDER, *SQUARES)
     project()
     shutil.copytree(ROOT / "src", "src")
+    shutil.copy(ROOT / "dvc.yaml", ".")
+    shutil.copytree(ROOT / "stages", "stages")
     usual, sign = (file := Path("src/losh", PREDICT)).read_text(), tmp_path / "predicted"
     file.write_text(usual + EMPTYING.replace("return", f"open('{sign}', 'w').close()\n    return"))
     run = run_of(untrained)

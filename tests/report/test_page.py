@@ -21,7 +21,6 @@ from report.made_by_hand import (
 )
 
 from losh.core.configuration import load_params
-from losh.report.dataset import Case
 from losh.report.page import write_report
 from losh.report.scores import numbers
 
@@ -127,16 +126,10 @@ def test_the_first_screen_has_each_text_with_its_mask_and_the_oracle_stands_apar
     assert "0.9300" in bounds and "0.9300" not in baselines and ">step</text>" in rest
 
 
-def test_two_runs_stand_side_by_side_and_only_a_pair_gets_wide_pictures(tmp_path):
+def test_two_runs_stand_side_by_side(tmp_path):
     params, out = make_root(tmp_path, SCORES), tmp_path / "page.html"
-    about = {"name": "v/0/00001", "text": "a man"}
-    tiles = [{"label": "truth"}], [{"name": "other", "label": "the other sentence"}]
-    cases = [Case(about, [(tile, "data:,") for tile in some]) for some in tiles]
-    write_report(params, out, tmp_path, side_by_side={"moving_shapes": cases})
-    assert re.findall(r'class="(strip both.*?)"', out.read_text()) == [
-        "strip both",
-        "strip both pair",
-    ]
+    write_report(params, out, tmp_path, side_by_side={"moving_shapes": [("<v>/0", "data:,")]})
+    assert '<img src="data:," alt="both runs on &lt;v&gt;/0">' in out.read_text()
 
 
 @pytest.mark.parametrize("name", ["long_interval", "low", "samples"])

@@ -19,7 +19,7 @@ from losh.core.runtime.children import run_with_children
 from losh.core.runtime.files import is_file
 from losh.core.runtime.git import git
 from losh.errors import UserError
-from losh.evaluate.bootstrap import read_table
+from losh.evaluate.bootstrap import SAMPLE, read_table
 from losh.evaluate.main_scores import MARKS, main_score
 from losh.experiments.identity import Origin
 from losh.experiments.references import project_prefix, references
@@ -211,10 +211,11 @@ def cached_output(path: Path, rev: str) -> bytes | None:
 def sample_table(dataset: str, rev: str) -> pd.DataFrame | None:
     """Return the scores of single samples of a commit or of `workspace`, if they are at hand."""
     path = Path("data/evaluate") / dataset / "expressions.csv"
-    if rev == "workspace":
-        return read_table(path) if is_file(path) else None
-    data = cached_output(path, rev)
-    return None if data is None else read_table(data)
+    source = (path if is_file(path) else None) if rev == "workspace" else cached_output(path, rev)
+    if source is None or not {*SAMPLE} <= {*(table := read_table(source))}:
+        return None
+    # The tables of earlier releases lack some columns.
+    return table.assign(**{x: "" for x in ("split", "text", "short_text") if x not in table})
 
 
 def _experiment(

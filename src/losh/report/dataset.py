@@ -55,11 +55,6 @@ class Case:
     """(entry of a picture, its bytes as a data URI)."""
 
     @property
-    def is_pair(self) -> bool:
-        """Whether it shows a pair of joined clips, whose pictures are wider."""
-        return any(tile.get("name") == "other" for tile, _ in self.tiles)
-
-    @property
     def context(self) -> list[tuple[dict[str, Any], str]]:
         """The tiles of bare frames around the scored one."""
         bare = ("frame-1", "frame-2", "frame-3")

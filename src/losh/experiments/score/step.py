@@ -48,8 +48,8 @@ def _masks(asked: dict[str, Any]) -> dict[str, Any]:
     table, kept = pd.DataFrame(asked["expressions"]), FinishedParts(Path(asked["folder"]))
     # The stage may have kept these masks, under a name that only this commit's code can tell.
     if may_reuse() and not any(Path(asked["folder"]).glob("*.json")):
-        own = scored_folder(job.scratch, Request(job, keeps=True).folder_name())
-        with suppress(OSError):
+        with suppress(OSError, UserError):
+            own = scored_folder(job.scratch, Request(job, keeps=True).folder_name())
             shutil.copytree(own, asked["folder"], dirs_exist_ok=True)
     return asdict(predict(job, table, asked["form"], kept, Rank()))
 

@@ -151,7 +151,7 @@ def _legend(parts: Sequence[Standings], unit: str = "") -> str:
     text = f"Δ is the difference{unit} from {against}"
     text += ", with a paired interval over videos." if any(x.interval for x in gains) else "."
     if any(not math.isnan(gain.p) for gain in gains):
-        text += " p is over seeds, and * passes both tests."
+        text += " p is of an uncorrected paired t-test over seeds, and * passes both tests."
     return text
 
 
