@@ -100,6 +100,24 @@ def test_a_run_predicts_with_its_own_code_or_is_marked(has_step, untrained, pred
     assert (PREDICT in marks[edited]) != has_step
 
 
+def test_a_runs_own_code_takes_the_masks_that_it_has_kept(untrained, monkeypatch, tmp_path):
+    make_squares(FOLDER, *SQUARES)
+    project()
+    shutil.copytree(ROOT / "src", "src")
+    shutil.copy(ROOT / "dvc.yaml", ".")
+    shutil.copytree(ROOT / "stages", "stages")
+    usual, sign = (file := Path("src/losh", PREDICT)).read_text(), tmp_path / "predicted"
+    file.write_text(usual + EMPTYING.replace("return", f"open('{sign}', 'w').close()\n    return"))
+    run = run_of(untrained)
+    words = [sys.executable, "-m", "losh.cli", "score", "--model", str(MODEL)]
+    subprocess.run(words, env=os.environ | {"PYTHONPATH": str(Path("src").absolute())}, check=True)
+    sign.unlink()
+    file.write_text(usual)
+    assert whole(command(run), "j") == {run: 0} and not sign.exists()
+    monkeypatch.setenv("LOSH_REUSE", "0")
+    assert whole(command(run), "j") == {run: 0} and sign.exists()
+
+
 def test_a_run_of_given_masks_means_the_masks_that_it_scored(capsys):
     make_squares(FOLDER, *SQUARES)
     project()
@@ -234,15 +252,15 @@ def test_damaged_data_are_prepared_again(untrained):
     raw = yaml.safe_load(Path("params.yaml").read_text())
     raw["datasets"]["d"] = TINY_SHAPES | {"train_videos": 1, "test_videos": 2}
     Path("params.yaml").write_text(yaml.safe_dump(raw))
-    good = command(untrained).drop(columns="seconds_per_frame")
+    good = command(untrained)
     for file in Path("scratch/score").rglob("*.csv"):
         file.write_text("".join(file.read_text().splitlines(keepends=True)[:3]))
-    assert command(untrained).drop(columns="seconds_per_frame").equals(good)
+    assert command(untrained).equals(good)
     shutil.rmtree("scratch/evaluate")
     status = (file := next(Path("scratch/score").rglob("extract_frames/d/*.zip"))).stat()
     file.write_bytes(file.read_bytes()[:600] + b"damage" + file.read_bytes()[606:])
     os.utime(file, ns=(status.st_atime_ns, status.st_mtime_ns))
-    assert command(untrained).drop(columns="seconds_per_frame").equals(good)
+    assert command(untrained).equals(good)
 
 
 def test_a_folder_of_a_project_has_its_parameters(untrained, monkeypatch):
