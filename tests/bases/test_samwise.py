@@ -116,7 +116,7 @@ def test_a_user_on_a_cpu_is_told_the_time_once_and_before_any_frame_is_read(caps
     model, config = import_released({"model": checkpoint("video")})
     tracker, clip = tracker_of(model, config), as_video(video(60, 36, 64)[0])
     clip.frames = lambda: iter(())
-    for expected in ("about 11 s per frame and sentence, so 22 min for 60 frames and 2", None):
+    for expected in ("about 9 s per frame and sentence, so 18 min for 60 frames and 2", None):
         with one_line_error("shorter"):
             next(tracker.start(clip, [(x, x) for x in SENTENCES]))
         said = capsys.readouterr().err

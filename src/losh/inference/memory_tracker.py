@@ -59,6 +59,7 @@ class MemoryTracker(WholeVideoTracker):
             self.told.append(total)
             tqdm.write(
                 f"note: on one CPU core this model takes about {each:.2g} s per frame and "
-                f"sentence, so {total / 60:.0f} min for {frames} frames and {sentences} sentence(s)",
+                f"sentence, so {total / 60:.0f} min for {frames} frames and {sentences} "
+                "sentence(s)",
                 sys.stderr,
             )

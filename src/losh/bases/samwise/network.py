@@ -36,8 +36,9 @@ HIDDEN = -1024.0
 """Every logit of an object whose score is negative, outside of training (released behaviour)."""
 FIRST_CORRECTION, CORRECTION_GAP = 5, 3
 """The first frame in which the correction head decides, and the frames between two switches."""
-_SECONDS = {96: 11.0, 112: 16.0, 144: 35.0}
-"""Of one core for a frame of 1024 x 1024 px and one text, by Hiera's first width."""
+_SECONDS = {96: 9.0, 112: 14.0, 144: 29.0}
+"""Of one core for a frame of 1024 x 1024 px and one text, by Hiera's first width. Base-plus was
+timed; the others follow from their FLOPs."""
 
 
 class Pipeline(RVOSPipeline):
