@@ -7,7 +7,7 @@ import shutil
 import pytest
 import torch
 import transformers
-from fixtures.dataset_fixtures import one_line_error
+from fixtures.dataset_fixtures import one_line_error, write_video
 from fixtures.launched_training import finished, start_training, stopped_at
 from fixtures.mevis_fixture import make_mevis
 from fixtures.parity_samwise import checkpoint, video
@@ -18,6 +18,7 @@ from safetensors.torch import load_file
 import losh
 from losh.bases.released.convert import import_checkpoint, import_released
 from losh.bases.samwise.sam2 import Sam2, _random
+from losh.cli import main
 from losh.core.dotted import flat
 from losh.core.media.stores import FrameStore
 from losh.core.params import BackboneParams
@@ -148,3 +149,12 @@ def test_it_trains_and_predicts_on_a_pretend_gpu(kind, place, tmp_path):
         frames = [*model.stream(video(10, 30, 40)[0], ["a red circle"], short=["a circle"])]
     assert gpu.operations > 0 and summary["loss"]["consistency"] > 0
     assert [frame.masks.shape for frame in frames] == [(1, 30, 40)] * 10
+
+
+def test_losh_predict_says_that_it_keeps_the_models_chunks(trained, tmp_path, capsys):
+    write_video(clip := tmp_path / "clip.mp4", video(3, 32, 48)[0])
+    model, masks = trained[1] / "model/model.safetensors", tmp_path / "masks"
+    words = ["a red circle", "--short", "a circle", "--chunk", "2"]
+    main(["predict", str(clip), *words, "--model", str(model), "--masks", str(masks)])
+    assert "reads 8 frame(s) at a time: --chunk changes nothing" in capsys.readouterr().out
+    assert len([*masks.rglob("*.png")]) == 3

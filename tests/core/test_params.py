@@ -126,6 +126,8 @@ def test_a_training_has_its_base_pipelines_epochs_where_it_names_none(base):
             raw["model"] |= {"text_encoder": "siglip", "cross_attention_blocks": 1}
             raw["model"]["backbone"] |= {"name": "dinov2", "aligned": "siglip"}
             raw["train"]["backbone_frozen_stages"], raw["train"]["consistency"]["levels"] = 0, [0]
+        if parameters_class(base).needs_sam2:
+            raw["model"]["backbone"] |= {"name": "sam2_t", "checkpoint": None}
         assert check_params(raw).train.epochs == epochs
     raw["train"]["epochs"] = raw[base]["epochs"] = None
     with pytest.raises(UserError, match=rf"train\.epochs.*{base}\.epochs"):

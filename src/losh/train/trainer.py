@@ -33,7 +33,7 @@ from losh.data.clips.batches import GlobalBatches, load_batches
 from losh.data.clips.dataset import ClipRequest, readable
 from losh.errors import UserError, first_line, is_out_of_memory
 from losh.networks.backbones.weights import few_of
-from losh.networks.losh.batch_norm import SharedBatchNorm, shared_statistics
+from losh.networks.batch_norm import SharedBatchNorm, shared_statistics
 from losh.train.clip_training import ClipTraining
 from losh.train.criterion import Counts
 from losh.train.micro_batch import MicroBatching

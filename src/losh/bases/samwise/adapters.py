@@ -7,7 +7,7 @@ import torch
 from torch import Tensor, nn
 
 from losh.bases.samwise.parameters import Parameters
-from losh.networks.losh.batch_norm import SharedBatchNorm
+from losh.networks.batch_norm import SharedBatchNorm
 from losh.networks.losh.layers import Attention, text_position
 
 

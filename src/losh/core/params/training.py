@@ -143,9 +143,8 @@ class AugmentationParams(Section):
     """What training changes in a clip besides `flip`; all off unless switched on."""
 
     clips: Literal["windows", "sparse", "local"] = "windows"
-    """windows (consecutive frames), sparse (an anchor, two neighbours, distant ones) or local.
-    local draws from the window before an anchor and the one after it (SAMWISE). Published: sparse
-    """
+    """windows (consecutive frames), sparse or local. sparse takes an anchor, two neighbours and
+    distant frames; local draws around an anchor (SAMWISE). Published: sparse"""
     reach: int = Field(default=3, ge=1, le=64)
     """Largest distance in frames from that anchor to its neighbours. The consistency loss needs 1
     (ours). Published: 3"""

@@ -47,6 +47,8 @@ class Model:
         tracker: what follows objects through a clip; another `Tracker` may take its place.
     """
 
+    own_chunk: int | None = None
+    """Frames at once, if the network fixes them."""
     _no_tagger: NoTagger | None = None
     _trained_words: set[str] | None = None
     """Of a network that nobody named; it refuses other subjects."""
@@ -77,6 +79,7 @@ class Model:
         if network := self.segmenter.network:
             self.settings = settings.for_model(network.config.get(SHORT_TEXT_MODE))
             self.predictor, self.config = network.predictor, network.config
+            self.own_chunk = network.predictor.model.base.chunk
             self.window: int = network.config["window"]
             self._trained_words = trained_words(network.config) if model is None else None
         elif not (head and head.network):

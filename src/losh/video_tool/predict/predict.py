@@ -218,8 +218,8 @@ class Session:
                     "a zero-shot model ignores --rule, --threshold and --chunk "
                     "(params.yaml: zero_shot)"
                 )
-            own = model.segmenter.network and model.predictor.model.base.chunk
-            if own and self.settings.chunk not in (own, Settings.chunk):
+            is_given = self.settings.chunk != Settings.chunk
+            if is_given and (own := model.own_chunk) not in (None, self.settings.chunk):
                 self.say(f"this model reads {own} frame(s) at a time: --chunk changes nothing")
             if not model.reads_short and model.settings.rule != "long":
                 self.say("this model has no short stream: --rule changes nothing")
