@@ -160,7 +160,7 @@ def test_an_edit_of_the_tool_reruns_what_can_use_it(changes, file, stages, tmp_p
 
 @pytest.mark.integration
 def test_an_edit_of_the_base_scores_the_start_again(
-    copied_data, untrained, tmp_path, monkeypatch, capsys
+    copied_data, untrained, tmp_path, monkeypatch
 ):
     network, config = load_model(untrained)
     save_model(tuned := tmp_path / "tuned.safetensors", network, config | {FINE_TUNED: True})
@@ -168,8 +168,10 @@ def test_an_edit_of_the_base_scores_the_start_again(
 
     def reused_lines():
         as_stage = {"start": untrained, "scratch": tmp_path, "keeps": True}
+        lines = []  # that of the start is not printed
+        monkeypatch.setattr(cache_key, "say_status", lines.append)
         evaluate("tiny", params, copied_data, tmp_path, tuned, **as_stage)
-        return capsys.readouterr().out.count(": reused ")
+        return sum(": reused " in line for line in lines)
 
     network = f"bases/{config['model']['base']}/network.py"
     for edited, reused in ("cli.py", 0), ("errors.py", 2), (network, 0), (network, 2):
