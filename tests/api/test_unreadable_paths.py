@@ -7,6 +7,7 @@ from fixtures.tiny_training import tiny_params
 
 import losh
 from losh.api import freshness
+from losh.data.download.versions import SEEN
 from losh.networks.pretrained import weights
 from losh.networks.pretrained.frozen.store import FeatureStore
 from losh.networks.pretrained.frozen.weights import text_weights
@@ -22,7 +23,7 @@ PARAMS = tiny_params()
         ("encoder", lambda: text_weights("encoder")),
         ("features/index.json", lambda: FeatureStore(Path("features"))),
         (
-            f"data/raw/tiny/{freshness.SEEN}",
+            f"data/raw/tiny/{SEEN}",
             lambda: freshness._require_same_source(PARAMS, Path("data"), "tiny"),
         ),
     ],

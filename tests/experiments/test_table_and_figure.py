@@ -46,14 +46,17 @@ def ious(picture):
     return {x: [float(text[4:]) for _, text in tiles] for x, tiles in picture.rows[1:]}
 
 
-def test_five_models_take_at_most_20_lines(untrained, capsys):
+@pytest.mark.parametrize(("name", "shows_valid"), [("a", True), ("a" * 55, False)])
+def test_five_models_take_at_most_20_lines(name, shows_valid, untrained, capsys, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "120")
+    (model := Path(f"{name}.safetensors")).write_bytes(untrained.read_bytes())
     make_squares(folder := Path("clips"), *SQUARES, "other,the square,1,valid,")
     for shift in range(4):
         write_masks(f"m{shift}", [*VIDEOS, "other"], lambda _, shift=shift: shift)
-    command(untrained, "m3", "m0", "m1", "m2", folder=folder)
+    command(model, "m3", "m0", "m1", "m2", folder=folder)
     out, err = capsys.readouterr()
     assert len((out + err).splitlines()) <= 20 and "s/frame" not in out
-    assert out.index("test") < out.index("valid") and "m0 gives the best masks" in out
+    assert ("valid" in out.partition("test")[2]) == shows_valid and "m0 gives the best masks" in out
 
 
 def test_the_latex_has_datasets_side_by_side_and_the_rows_as_named(monkeypatch):

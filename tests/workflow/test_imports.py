@@ -159,9 +159,7 @@ def test_an_edit_of_the_tool_reruns_what_can_use_it(changes, file, stages, tmp_p
 
 
 @pytest.mark.integration
-def test_an_edit_of_the_base_scores_the_start_again(
-    copied_data, untrained, tmp_path, monkeypatch
-):
+def test_an_edit_of_the_base_scores_the_start_again(copied_data, untrained, tmp_path, monkeypatch):
     network, config = load_model(untrained)
     save_model(tuned := tmp_path / "tuned.safetensors", network, config | {FINE_TUNED: True})
     params = tiny_params(evaluate__untrained=True, evaluate__pictures=0).evaluate

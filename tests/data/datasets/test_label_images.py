@@ -147,6 +147,7 @@ def test_memory_does_not_grow_with_the_objects(tmp_path):
     labels = discs(1000, (512, 512), 4).astype("u2")
     checked = folder(tmp_path, labels)
     reader = Reader("own", "folder", tmp_path, checked.record())
+    Reader("own", "folder", tmp_path, checked.record()).mask_codes(reader.videos()[0], 0)  # imports
     tracemalloc.start()
     codes = reader.mask_codes(reader.videos()[0], 0)
     peak = tracemalloc.get_traced_memory()[1]

@@ -6,7 +6,7 @@ rest of both encoders, and `decode` goes through the frames with SAM 2's memory.
 
 import math
 from dataclasses import replace
-from typing import Any
+from typing import Any, cast
 
 import torch
 from torch import Tensor, nn
@@ -101,7 +101,7 @@ class Pipeline(RVOSPipeline):
 
     def _pixels(self, index: int, stage: Tensor) -> tuple[Tensor, Tensor]:
         """Return an adapter's view of a stage's output, before and after its HSA."""
-        pixels = self.adapters[index].down(stage)
+        pixels = cast(Adapter, self.adapters[index]).down(stage)
         return pixels, self.hsa[index](pixels) if self.hsa else pixels
 
     def fuse(self, video: VideoFeats, text: TextFeats) -> Tokens:
@@ -152,8 +152,8 @@ class Pipeline(RVOSPipeline):
                 other = resized(fresh.masks, video.size)
                 if self.training:
                     head.is_trained.fill_(True)
-                    masks = ((x[:, 0] > 0) & ~video.pad[:, k] for x in (kept, other))
-                    decisions.append((logits, switch_labels(*masks, fresh.score[:, 0])))
+                    tracked, seen = ((x[:, 0] > 0) & ~video.pad[:, k] for x in (kept, other))
+                    decisions.append((logits, switch_labels(tracked, seen, fresh.score[:, 0])))
                 else:
                     kept = _corrected(kept, other, (logits.argmax(1) == 1) & head.is_trained, bank)
             if earlier or k + 1 < len(inputs[0]):

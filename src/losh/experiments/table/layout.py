@@ -45,6 +45,8 @@ def screen(
 ) -> str:
     """Return the table, the verdicts and the notes. Of `valid` only the main score is shown.
 
+    That is left out where it would need a table of its own.
+
     Args:
         labels: all rows, if some have no scores.
         last: further columns.
@@ -57,7 +59,9 @@ def screen(
         for one in parts
     ]
     width = shutil.get_terminal_size((120, 24)).columns
-    table = formats.plain(("model", labels), blocks, width, filled(last))
+    deciding = [block for block, one in zip(blocks, parts, strict=True) if one.decides]
+    tables = (formats.plain(("model", labels), x, width, filled(last)) for x in (blocks, deciding))
+    table = min(tables, key=lambda text: text.count("\n\n"))
     advice = dict.fromkeys(one.advice for one in parts if one.decides)
     lines = filter(None, [_legend(parts), *_sentences(parts), *advice])
     return "\n".join([table, "", *lines])
