@@ -350,6 +350,19 @@ def jhmdb_rates() -> str:
     return table("the base's rates | pairs' mean IoU | right person, same action", rows)
 
 
+def jhmdb_samwise() -> str:
+    """Return the means over seeds of SAMWISE and the small SgMg on the dev half's own split."""
+    name, rows = "real_video/jhmdb_samwise.csv", []
+    for run in dict.fromkeys((x["model"], x["sentences"], x["row"]) for x in recorded(name)):
+        where = dict(zip(("model", "sentences", "row"), run, strict=True))
+        title = {"samwise": "SAMWISE", "sgmg": "small SgMg"}[run[0]] + " + LoSh" * (run[2] == "all")
+        scores = [column(name, key, **where) for key in (*_DECIDING, "pairs_mean_iou", "mean_iou")]
+        rows.append([title + ", shuffled" * (run[1] != "true"), len(scores[0]), *map(mean, scores)])
+    return table(
+        "model | seeds | same action | other action | pairs' mean IoU | single clips'", rows
+    )
+
+
 def headline() -> str:
     """Compare LoSh with its tuned base on the clips that guided no choice."""
     runs = recorded("default.json")["other_clips"]

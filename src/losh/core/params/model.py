@@ -124,8 +124,8 @@ class ModelParams(Section):
     """The network and LoSh's parts in it."""
 
     base: str
-    """Base pipeline that LoSh wraps, by the name of its section: mttr, referformer, sgmg, samwise,
-    light, objects."""
+    """Base pipeline that LoSh wraps, by its section: mttr, referformer, sgmg, samwise, light,
+    objects."""
     backbone: BackboneParams
     """The visual encoder."""
     text_encoder: str
