@@ -95,7 +95,7 @@ def _attend(
     q, k = _rotated(layer.q_proj(x), turns), layer.k_proj(keys)
     cells = maps * len(turns)
     k = torch.cat([_rotated(k[:, :cells], turns), k[:, cells:]], 1)
-    if not x.is_cpu:
+    if not x.is_cpu or values.shape[2] == k.shape[2]:
         mixed = F.scaled_dot_product_attention(q[:, None], k[:, None], values[:, None].to(q))[:, 0]
         return layer.o_proj(layer.v_proj(mixed))
     # The CPU's fused kernel takes only values as wide as the keys; the other keeps all scores.

@@ -3,6 +3,7 @@
 from functools import cache
 from typing import Any
 
+import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
@@ -66,13 +67,17 @@ class _WindowAttention(_Attention):
         super().__init__(usual)
         self.window = window
 
-    def _attend(self, qkv: Tensor) -> Tensor:
-        n, (count, height, width, _) = self.window, qkv.shape
-        rows, columns = -(-height // n), -(-width // n)
-        if height % n or width % n:
-            whole = self.qkv.bias.to(qkv.dtype).repeat(count, rows * n, columns * n, 1)
-            whole[:, :height, :width] = qkv
-            qkv = whole
-        windows = qkv.view(count, rows, n, columns, n, -1).transpose(2, 3).flatten(0, 2)
-        read = super()._attend(windows).view(count, rows, columns, n, n, -1).transpose(2, 3)
-        return read.flatten(3, 4).flatten(1, 2)[:, :height, :width]
+    def forward(self, hidden_states: Tensor, **_: Any) -> Tensor:
+        """[B, H, W, C] -> the same shape."""
+        n, (count, height, width) = self.window, hidden_states.shape[:3]
+        if height == width == n:
+            return super().forward(hidden_states)
+        total = count * height * width
+        # Each window's cells, as rows of `qkv`. Row 0 is the padded cell.
+        rows = torch.arange(1, total + 1, device=hidden_states.device).view(count, height, width)
+        rows = (
+            F.pad(rows, (0, -width % n, 0, -height % n)).unfold(1, n, n).unfold(2, n, n).flatten()
+        )
+        qkv = self.qkv(F.pad(hidden_states.flatten(0, 2), (0, 0, 1, 0))).index_select(0, rows)
+        read = self._attend(qkv.unflatten(0, (-1, n, n))).flatten(0, 2)
+        return self.proj(read.index_select(0, rows.argsort()[-total:])).view(hidden_states.shape)
