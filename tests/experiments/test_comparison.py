@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import sys
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -106,10 +107,13 @@ def test_an_experiment_is_named_with_its_start_and_what_it_changed(root, start, 
     assert not STAGES_PAGE.exists()
 
 
-def test_differences_are_paired_where_the_samples_of_both_are_there(root):
-    """The clips differ by up to 0.8, the two runs on each clip by 0.05 to 0.15."""
+@contextmanager
+def with_samples(root, recording=None):
+    """Commit the scores of eight clips, which differ by up to 0.8; the workspace's are better by
+    0.05 to 0.15 on each.
+    """
     table = Path(f"data/evaluate/{NAME}/expressions.csv")
-    row = ExpressionRow("v", "", "0", "0", 3, 1, "a", "a", 0.5, union=10_000)
+    row = ExpressionRow("v", "", "0", "0", 3, 1, "a", "a", 0.5, union=10_000, sources=recording)
 
     def scored(gain: float) -> None:
         areas = [1000 * (i + 1) + round(10_000 * gain * (i % 3 + 1)) for i in range(8)]
@@ -121,11 +125,25 @@ def test_differences_are_paired_where_the_samples_of_both_are_there(root):
     call(root, "git", "commit", "-qm", "with samples")
     scored(0.05)
     try:
-        page = compared("--against", "HEAD")
+        yield
     finally:
         call(root, "git", "reset", "-q", "--hard", "HEAD~1")
         make_root(root, {NAME: {}}, train__epochs=5)
         call(root, sys.executable, "work.py")
+
+
+@pytest.mark.parametrize("recording", [None, "day"])
+def test_clips_of_one_recording_give_no_winner_and_no_interval(recording, root, capsys):
+    with with_samples(root, recording):
+        main(["compare"])
+        said, page = capsys.readouterr().out, compared("--against", "HEAD")
+    assert ("cannot tell" in said) == bool(recording)
+    assert any(word.startswith("+0.3000 (") for word in page.text) == (not recording)
+
+
+def test_differences_are_paired_where_the_samples_of_both_are_there(root):
+    with with_samples(root):
+        page = compared("--against", "HEAD")
     [interval] = [word for word in page.text if re.fullmatch(r"\+0\.3000 \(\+.*\)", word)]
     low, high = (float(number) for number in re.findall(r"\+(0\.\d+)", interval)[1:])
     assert 0.05 < low < 0.1 < high < 0.15
