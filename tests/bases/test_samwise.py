@@ -2,6 +2,7 @@
 
 import argparse
 import math
+from copy import deepcopy
 from dataclasses import replace
 from functools import cache
 
@@ -33,6 +34,7 @@ from losh.bases.released.convert import export_released, import_checkpoint, impo
 from losh.bases.released.formats import FORMATS
 from losh.bases.samwise.objective import IGNORED, ClipObjective, switch_labels
 from losh.bases.samwise.parameters import Losses
+from losh.bases.samwise.sam2 import _random
 from losh.bases.samwise.text import StagedText
 from losh.core.configuration import check_params
 from losh.core.media.resizing import TorchvisionSize
@@ -43,6 +45,7 @@ from losh.inference.factory import network_segmenter
 from losh.inference.options import Options
 from losh.inference.shorter_chunks import within_memory
 from losh.networks.losh.structures import LayerPred, Targets, TextIds
+from losh.networks.pretrained.hiera import trim_attention
 from losh.train.criterion import Criterion
 
 CPU, SIZE = torch.device("cpu"), (64, 128)
@@ -159,6 +162,19 @@ def test_all_of_loshs_losses_reach_trained_weights(precision):
 
     assert reached("consistency") == {"adapters.0", "hsa.0"}
     assert {"adapters.2", "hsa.2", "prompt.0", "cross_blocks.0"} <= reached("intersection")
+
+
+@builds
+@pytest.mark.parametrize("size", [(14, 14), (5, 9), (16, 31), (28, 14)])
+def test_hieras_windows_are_those_of_transformers(size):
+    """The maps of the parity tests fit into one window."""
+    usual = _random("sam2_t").vision_encoder.backbone
+    torch.nn.init.normal_(usual.blocks[4].attn.qkv.bias)  # what padded cells hold
+    trim_attention(ours := deepcopy(usual), pads_late=True)
+    x = torch.randn(2, *size, 384, requires_grad=True)
+    found, expected = (hiera.blocks[4](x) for hiera in (ours, usual))
+    torch.testing.assert_close(found, expected)
+    torch.testing.assert_close(*(torch.autograd.grad(y, x, x) for y in (found, expected)))
 
 
 def test_the_correction_heads_labels():
