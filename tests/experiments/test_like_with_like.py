@@ -121,6 +121,7 @@ def test_compare_shows_five_runs_in_at_most_20_lines(monkeypatch, capsys):
     compare()
     lines = capsys.readouterr().out.splitlines()
     assert len(lines) <= 20 and sum(line.startswith("run4 ") for line in lines) == 2
+    assert "valid" in lines[0], "long changes go below, and do not displace the split to choose by"
 
 
 @pytest.mark.parametrize("trained", ["4 expressions, cc", "5 expressions, zz"])

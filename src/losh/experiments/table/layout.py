@@ -60,8 +60,9 @@ def screen(
     ]
     width = shutil.get_terminal_size((120, 24)).columns
     deciding = [block for block, one in zip(blocks, parts, strict=True) if one.decides]
-    tables = (formats.plain(("model", labels), x, width, filled(last)) for x in (blocks, deciding))
-    table = min(tables, key=lambda text: text.count("\n\n"))
+    names = "model", labels
+    shown = min(blocks, deciding, key=lambda some: formats.plain(names, some, width).count("\n\n"))
+    table = formats.plain(names, shown, width, filled(last))
     advice = dict.fromkeys(one.advice for one in parts if one.decides)
     lines = filter(None, [_legend(parts), *_sentences(parts), *advice])
     return "\n".join([table, "", *lines])
