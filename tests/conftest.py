@@ -118,6 +118,14 @@ def variables() -> Iterator[None]:
         yield
 
 
+@pytest.fixture(autouse=True)
+def notes_unsaid() -> None:
+    """Let a note that a process prints once be printed in each test, whichever ran before."""
+    from losh.core.configuration import _note_once
+
+    _note_once.cache_clear()
+
+
 @pytest.fixture
 def two_clips_suffice(monkeypatch: pytest.MonkeyPatch) -> None:
     """Give intervals from two clips on, so that a test of their values needs no larger data."""

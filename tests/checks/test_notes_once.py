@@ -54,7 +54,6 @@ def test_a_users_recipe_gets_a_note_on_its_own_keys(notes):
 def test_only_the_first_stage_notes_an_earlier_format(stage, count, monkeypatch, capsys):
     if stage:
         monkeypatch.setenv("DVC_STAGE", stage)
-    configuration._note_once.cache_clear()
     configuration.load_params(ROOT / "tests/fixtures/releases/format_2/params.yaml")
     assert capsys.readouterr().err.count("earlier format") == count
 
