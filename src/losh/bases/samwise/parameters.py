@@ -1,7 +1,7 @@
 """SAMWISE's own section of params.yaml."""
 
 from math import gcd
-from typing import Annotated, ClassVar, Literal, Self
+from typing import Annotated, Any, ClassVar, Literal, Self
 
 from pydantic import Field, model_validator
 
@@ -52,6 +52,15 @@ class Parameters(PipelineParams):
     """Frames per pass, in place of evaluate.chunk; 1: no memory. Published: 8"""
     losses: Losses
     """Weights of one stream's losses; 0 switches a loss off."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _predicts_one_mask(cls, values: Any) -> Any:
+        # params.yaml lacks these keys, so check has no committed value to advise.
+        given = values if isinstance(values, dict) else {}
+        if fix := {key: 1 for key in ("decoder_layers", "num_queries") if given.get(key, 1) != 1}:
+            raise Conflict(f"it predicts one mask, so {' and '.join(fix)} must be 1", fix)
+        return values
 
     @model_validator(mode="after")
     def _adapters_fit(self) -> Self:
