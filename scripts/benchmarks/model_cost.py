@@ -20,6 +20,7 @@ from torch.nn.attention import SDPBackend, sdpa_kernel
 from torch.utils.flop_counter import FlopCounterMode
 
 from losh.core.media.resizing import InputSize
+from losh.core.runtime.compute import Compute
 from losh.core.runtime.machine import pick_device
 from losh.errors import UserError, friendly
 from losh.inference.predictor import Predictor
@@ -76,7 +77,7 @@ def print_cost(options: Namespace) -> None:
     def predict() -> float:
         began = time.perf_counter()
         texts = TextCache(model.text_encoder, device)  # new, so that the sentences are encoded
-        predictor = Predictor(model, texts, size, dtype)
+        predictor = Predictor(model, texts, size, Compute(device, dtype))
         output = predictor.run(clips, [LONG], [SHORT if model.short_stream else LONG])
         predictor.predictions(output, best_only=True, mixed=True)[0].logits[-1].cpu()  # waits
         return time.perf_counter() - began

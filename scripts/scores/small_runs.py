@@ -10,6 +10,7 @@ from losh.core.configuration import check_params, read_yaml
 from losh.core.media.resizing import InputSize
 from losh.core.params import Params
 from losh.core.recipes import merge, use_recipe
+from losh.core.runtime.compute import Compute
 from losh.core.runtime.files import read_json, write_json
 from losh.data.download.prepare import download
 from losh.data.flow.compute import compute_flow
@@ -71,7 +72,7 @@ def predictor_of(model: LoSh | Path, params: Params) -> Predictor:
     """Return a predictor of a model or model file, on the CPU and at the training's input size."""
     network, options = load_model(model)[0] if isinstance(model, Path) else model, params.train
     size = InputSize(options.short_side, options.long_side, options.resize_filter)
-    return Predictor(network, TextCache(network.text_encoder, CPU), size, torch.float32)
+    return Predictor(network, TextCache(network.text_encoder, CPU), size, Compute())
 
 
 def record(out: Path, name: str, entry: dict[str, Any]) -> None:

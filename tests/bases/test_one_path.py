@@ -24,6 +24,7 @@ from torch import nn
 from torchvision.models.resnet import Bottleneck, ResNet
 
 from losh.core.media.resizing import InputSize
+from losh.core.runtime.compute import Compute
 from losh.inference.predictor import Predictor
 from losh.inference.tracker import WholeVideoTracker
 from losh.networks.backbones.backbone import RESNETS
@@ -99,7 +100,7 @@ def paths_of(model, size=SIZE, annotated=(1,)):
     clips = small_clips(clips=1, frames=2, size=size, annotated=annotated)
     inputs = sentence_ids((5,)), sentence_ids((3,)), random_targets((1,), len(annotated), size)
     step = TrainingStep(model, Criterion(model.base, loss_params(), consistency_params()))
-    predictor = Predictor(model, Texts(), InputSize(*size, "area"), torch.float32, "mean")
+    predictor = Predictor(model, Texts(), InputSize(*size, "area"), Compute(), "mean")
     tracker = WholeVideoTracker(predictor, "davis")
     images = torch.randint(255, (2, *size, 3), dtype=torch.uint8).numpy()
 

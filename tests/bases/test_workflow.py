@@ -21,6 +21,7 @@ from losh import bases
 from losh.core.configuration import check_params
 from losh.core.media.resizing import InputSize
 from losh.core.params import Params
+from losh.core.runtime.compute import Compute
 from losh.data.clips.batches import pad_frames
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
@@ -89,7 +90,7 @@ def test_it_tracks_a_whole_video(trained: tuple[str, Path], chunk: int | None) -
     model, config = load_model(out / "model" / "model.safetensors")
     assert config["pipeline"] == params_of(base).pipeline.model_dump()
     texts = TextCache(model.text_encoder, torch.device("cpu"))
-    predictor = Predictor(model, texts, InputSize(48, 576), torch.float32, "mean")
+    predictor = Predictor(model, texts, InputSize(48, 576), Compute(), "mean")
     frames = np.random.default_rng(0).integers(0, 255, (6, 48, 64, 3), np.uint8)
     tracker = WholeVideoTracker(predictor, "davis", chunk)
     for _, [found] in tracker.start(ArrayClip(frames), [("a red disc moving left", "a red disc")]):

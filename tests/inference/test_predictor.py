@@ -7,6 +7,7 @@ from fixtures.small_models import run, small_model
 
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
+from losh.core.runtime.compute import Compute
 from losh.data.clips.samples import build_samples, read_expressions
 from losh.inference.predictor import Predictor, TextCache
 from losh.networks.losh.checkpoint import load_model
@@ -32,7 +33,7 @@ MODEL = small_model()
 
 def predictor(rule: str) -> Predictor:
     texts = TextCache(MODEL.text_encoder, torch.device("cpu"))
-    return Predictor(MODEL, texts, InputSize(48, 576), torch.float32, rule)
+    return Predictor(MODEL, texts, InputSize(48, 576), Compute(), rule)
 
 
 @pytest.mark.parametrize(
@@ -77,7 +78,7 @@ def test_in_the_files_order_each_expression_is_a_clip_of_its_own(tiny_data, untr
 
     def batches(by_window: bool, share: slice = slice(None)) -> list[list[str]]:
         size = InputSize.from_config(config)
-        given = Predictor(network, texts, size, torch.float32, batch_size=3, by_window=by_window)
+        given = Predictor(network, texts, size, Compute(), batch_size=3, by_window=by_window)
         found = given.windows(samples, tiny_data, best_only=True, share=share)
         return [[sample.sample_id for _, sample in batch.samples()] for batch, _ in found]
 

@@ -8,6 +8,7 @@ import torch
 from fixtures.tiny_training import tiny_params
 
 from losh.core.media.resizing import InputSize
+from losh.core.runtime.compute import Compute
 from losh.data.clips.batches import pad_frames
 from losh.errors import UserError
 from losh.inference import first_pass
@@ -38,7 +39,7 @@ def images(count: int) -> np.ndarray:
 
 
 def predictor_of(parts, rule: str = "long") -> Predictor:
-    return Predictor(*parts, InputSize(48, 576), torch.float32, rule)
+    return Predictor(*parts, InputSize(48, 576), Compute(), rule)
 
 
 def tracked(parts, frames: np.ndarray, chunk: int | None, rule: str = "long"):

@@ -14,6 +14,7 @@ from fixtures.tiny_training import tiny_params
 
 from losh.core.reuse import cache_key
 from losh.core.reuse.ast_digest import code_digest
+from losh.core.runtime.compute import Compute
 from losh.errors import UserError
 from losh.train import building, optimizers, trainer
 from losh.train.clip_training import ClipTraining
@@ -214,7 +215,7 @@ def test_a_state_of_another_network_is_refused(stopped, tiny_data, monkeypatch):
 
 def test_a_checkpoint_overrides_no_setting_of_the_run(stopped, tiny_data, monkeypatch):
     monkeypatch.setattr(optimizers, "AdamW", partial(optimizers.AdamW, eps=1e-3))
-    monkeypatch.setattr(trainer, "pick_precision", lambda *_: torch.float16)
+    monkeypatch.setattr(Compute, "choose", lambda *_: Compute(dtype=torch.float16))
     assert run(stopped, tiny_data)[1] == [3]
     state = torch.load(next(stopped.glob("scratch/train/*/state.pt")))
     assert {group["eps"] for group in state["optimizer"]["param_groups"]} == {1e-3}

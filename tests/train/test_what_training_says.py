@@ -10,6 +10,7 @@ import torch
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.frozen_encoders import save_frozen_encoders
 from fixtures.own_folder_fixture import ROWS, make_own_folder, write_rows
+from fixtures.pretend_gpu import pretend_gpu
 from fixtures.tiny_training import store_dataset, tiny_params, tiny_raw
 
 from losh.core.configuration import check_params
@@ -163,18 +164,21 @@ def test_starting_over_after_a_stop_names_what_differs(data, tmp_path, monkeypat
     assert "differs: the data changed. It is kept" in stopped()
 
 
-@pytest.mark.parametrize("tf32", [True, False])
+@pytest.mark.parametrize("tf32", [True, "convolutions", False])
 def test_tf32_holds_during_the_training_alone(tf32, data, tmp_path, monkeypatch):
     seen = []
 
+    def switches() -> tuple[bool, bool]:
+        return torch.backends.cuda.matmul.allow_tf32, torch.backends.cudnn.allow_tf32
+
     def run_epoch(*_):
-        seen.append(torch.backends.cuda.matmul.allow_tf32)
+        seen.append(switches())
         raise SystemExit
 
     monkeypatch.setattr(Trainer, "run_epoch", run_epoch)
-    with pytest.raises(SystemExit):
+    with pretend_gpu("cuda"), pytest.raises(SystemExit):
         run(tmp_path, data, train__tf32=tf32)
-    assert seen == [tf32] and not torch.backends.cuda.matmul.allow_tf32
+    assert seen == [(tf32 is True, bool(tf32))] and switches() == (False, True)
 
 
 @pytest.mark.integration

@@ -18,6 +18,7 @@ from project import clone
 from losh.core.configuration import load_params
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
+from losh.core.runtime.compute import Compute
 from losh.core.runtime.distributed import start
 from losh.core.runtime.hub import fetch_model
 from losh.data.clips.pairing import source_of
@@ -142,7 +143,7 @@ def untrained_score(data):
     torch.manual_seed(0)
     model, processes = model_from(config), start()
     texts = TextCache(model.to(processes.device).text_encoder, processes.device)
-    predictor = Predictor(model, texts, InputSize.from_config(config), torch.float32)
+    predictor = Predictor(model, texts, InputSize.from_config(config), Compute())
     table = read_expressions(data / "short_text/jhmdb_sentences.csv")
     samples, _ = build_samples(FrameStore(data / "frames/jhmdb_sentences"), table, train=False)
     return validate(predictor, samples, data, processes)["mean_iou"]

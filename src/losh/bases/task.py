@@ -14,6 +14,7 @@ from torch import nn
 from torch.utils.data import Dataset
 
 from losh.core.params import Params
+from losh.core.runtime.compute import Compute
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.plugin import plugin
 from losh.networks.losh.streams import TwoStreams
@@ -38,6 +39,8 @@ class TrainingTask(Dataset, ABC):
     """Items for validation."""
     summary: str
     """One line about the items."""
+    compute: Compute = Compute()
+    """Set by the training, before `prepare_items`."""
     held_out_videos: HeldOut | None = None
     """For metrics/train.json."""
     shortened_share: float | None = None

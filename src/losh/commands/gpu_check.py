@@ -21,11 +21,11 @@ from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
 from losh.core.recipes import TEMPLATE
+from losh.core.runtime.compute import Compute
 from losh.core.runtime.distributed import launch, processes_wanted
 from losh.core.runtime.files import atomic_write, read_json
 from losh.core.runtime.layout import ROOT
 from losh.core.runtime.machine import pick_device
-from losh.core.runtime.precision import pick_precision
 from losh.data.clips.samples import build_samples, read_expressions
 from losh.data.download import download
 from losh.data.flow.compute import compute_flow
@@ -77,7 +77,7 @@ def check_gpus() -> Iterator[Row]:
             cpu_loss, seconds = _train(params, Path("cpu"), 1)
         yield "train cpu", f"float32, loss {cpu_loss:.3f}, {seconds:.1f} s"
         precisions = {"": "auto"}
-        if pick_precision("auto", gpus[0]) == torch.bfloat16:
+        if Compute.choose("auto", device=gpus[0]).dtype == torch.bfloat16:
             precisions[" fp16"] = "fp16"  # MTTR's recipes use it on every GPU
         for label, precision in precisions.items():
             options = params.train.model_copy(update={"precision": precision})
@@ -150,18 +150,19 @@ def _predict(path: Path, device: torch.device) -> tuple[Tensor, float]:
     They are those of all queries: rounding may decide which of them is the best.
     """
     model, config = load_model(path)
-    texts, dtype = TextCache(model.text_encoder, device), pick_precision("auto", device)
-    predictor = Predictor(model.to(device), texts, InputSize.from_config(config), dtype)
+    texts, compute = TextCache(model.text_encoder, device), Compute.choose("auto", device=device)
+    predictor = Predictor(model.to(device), texts, InputSize.from_config(config), compute)
     expressions = read_expressions(DATA / "short_text" / f"{NAME}.csv")
     samples, _ = build_samples(FrameStore(DATA / "frames" / NAME), expressions, train=False)
-    ((batch, _),) = predictor.windows(samples[:1], DATA, best_only=False)
-    start = time.monotonic()
-    (prediction,) = predictor.predictions(predictor.run(batch.clips, batch.long, batch.short))
+    with compute.switches():
+        ((batch, _),) = predictor.windows(samples[:1], DATA, best_only=False)
+        start = time.monotonic()
+        (prediction,) = predictor.predictions(predictor.run(batch.clips, batch.long, batch.short))
     return prediction.logits[0].cpu(), time.monotonic() - start
 
 
 def _precision(device: torch.device, precision: str = "auto") -> str:
-    return str(pick_precision(precision, device)).removeprefix("torch.")
+    return str(Compute.choose(precision, device=device).dtype).removeprefix("torch.")
 
 
 def _verdict(difference: float) -> str:

@@ -5,8 +5,8 @@ from typing import Any, NoReturn
 
 import torch
 
+from losh.core.runtime.compute import Compute
 from losh.core.runtime.hub import model_file
-from losh.core.runtime.precision import pick_precision
 from losh.errors import UserError
 from losh.inference.cached_features import open_features
 from losh.inference.network import NetworkSegmenter
@@ -48,7 +48,7 @@ def network_segmenter(
         network,
         TextCache(network.text_encoder, device, fold=fold),
         options.input_size(config),
-        pick_precision(options.precision, device),
+        Compute.choose(options.precision, device=device),
         options.rule,
         options.threshold,
         options.batch_size,

@@ -16,6 +16,7 @@ import torch
 from torch import Tensor
 
 from losh.core.media.resizing import InputSize
+from losh.core.runtime.compute import Compute
 from losh.data.clips.batches import Batch, load_batches, make_batch
 from losh.data.clips.dataset import ClipDataset, LoadedClip, readable
 from losh.data.clips.samples import Sample, group_samples
@@ -61,8 +62,7 @@ class Predictor:
     model: LoSh
     texts: TextCache
     input_size: InputSize
-    dtype: torch.dtype
-    """Of mixed precision; float32 for none."""
+    compute: Compute
     rule: Rule = "long"
     threshold: float = 0.5
     """A pixel belongs to the mask above this probability."""
@@ -90,14 +90,10 @@ class Predictor:
     ) -> LoShOutput:
         """Run one forward pass in evaluation mode; `video` and `past` as in `LoSh.forward`."""
         self.model.eval()
-        with self.autocast(clips.frames.device):
+        with self.compute.autocast():
             texts = self.texts.inputs(long), self.texts.inputs(short)
             joint = self.rule != "long"
             return self.model(clips, *texts, video, joint=joint, last_only=True, past=past)
-
-    def autocast(self, device: torch.device) -> torch.autocast:
-        """Return the context of mixed precision."""
-        return torch.autocast(device.type, self.dtype, enabled=self.dtype != torch.float32)
 
     def scores(self, output: LoShOutput) -> Tensor:
         """Return the probability that a query is the referred object, streams joined: [E, K, N]."""
@@ -130,7 +126,7 @@ class Predictor:
         elif best_only:
             queries = scores.mean(1).argmax(1, keepdim=True)
         rows = torch.arange(len(scores), device=device).repeat_interleave(queries.shape[1])
-        with self.autocast(device) if mixed else nullcontext():
+        with self.compute.autocast() if mixed else nullcontext():
             logits = [
                 self.model.base.refine(layer, rows, queries.flatten(), output.selected)
                 .unflatten(0, queries.shape)  # [E, N or 1, K, h, w]
@@ -140,7 +136,7 @@ class Predictor:
             ]
         # A sigmoid hides an infinite score. The lowest may be -inf, for a query that is ruled out.
         highest = [layer.scores.amax((2, 3)) for layer in self._last_layers(output)]
-        require_finite([scores, *highest, *logits], self.model, self.dtype)
+        require_finite([scores, *highest, *logits], self.model, self.compute.dtype)
         return [Prediction(scores[e], [x[e] for x in logits]) for e in range(len(scores))]
 
     def batches(self, samples: list[Sample]) -> list[list[Sample]]:

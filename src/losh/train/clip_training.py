@@ -14,7 +14,6 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import Params
 from losh.core.runtime.distributed import Processes, stall_limit
 from losh.core.runtime.notes import follows_check
-from losh.core.runtime.precision import pick_precision
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import Batch, make_batch, micro_batches
 from losh.data.clips.dataset import ClipDataset, LoadedClip, readable
@@ -77,8 +76,7 @@ class ClipTraining(TrainingTask):
     @property
     def predictor(self) -> Predictor:
         """The model as validation runs it."""
-        dtype = pick_precision(self.params.train.precision, self.texts.device)
-        return Predictor(self.model, self.texts, self.size, dtype)
+        return Predictor(self.model, self.texts, self.size, self.compute)
 
     def prepare_items(self, work: Path, processes: Processes) -> AugmentedClips:
         params, options, root, model = self.params, self.params.train, self.root, self.model
@@ -137,10 +135,10 @@ class ClipTraining(TrainingTask):
         try:
             return run(predictor := self.predictor)
         except NotFinite as error:
-            if predictor.dtype == torch.float32:
+            if self.compute.dtype == torch.float32:
                 raise
             print(f"warning: the validation is repeated in fp32: {error.what}", flush=True)
-        return run(replace(predictor, dtype=torch.float32))
+        return run(replace(predictor, compute=replace(self.compute, dtype=torch.float32)))
 
     def save(self, path: Path) -> None:
         save_model(path, self.model, self.header())

@@ -14,6 +14,7 @@ from torch import Tensor
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
+from losh.core.runtime.compute import Compute
 from losh.core.runtime.unrecorded import unrecorded
 from losh.data.clips.batches import make_batch
 from losh.data.clips.dataset import LoadedClip
@@ -150,7 +151,7 @@ def _predict(
     """Go from a clip to its masks; return the last sentence's scores and logits, and the maps."""
     device, size = next(model.parameters()).device, size_of(clip.frames.shape[1:3])
     texts = TextCache(model.text_encoder, device)
-    predictor = Predictor(model, texts, InputSize(min(size), max(size)), torch.float32)
+    predictor = Predictor(model, texts, InputSize(min(size), max(size)), Compute(texts.device))
     batch = make_batch([clip], device, model.base.padded(padding or model.base.window_format()))
     clips = batch.clips
     if every_frame:

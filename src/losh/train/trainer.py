@@ -25,7 +25,7 @@ from losh.core.params import TrainParams
 from losh.core.runtime.distributed import Processes, read_later
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.machine import seconds
-from losh.core.runtime.precision import flushed_denormals, pick_precision
+from losh.core.runtime.precision import flushed_denormals
 from losh.core.runtime.stopping import SIGNALS, StopRequest
 from losh.core.runtime.tensor_files import UNREADABLE, load_tensors, reason_of
 from losh.data.clips.augmentation import AugmentedClips
@@ -50,7 +50,7 @@ LEAST_SCALE = 2.0**-8
 """Under fp16, a gradient that is not finite even at this scale of the loss is no overflow."""
 _UNWATCHED = (
     *("progress", "optimizer", "scaler", "saved_too", "monitor", "stop", "micro_batching"),
-    *("params", "processes", "dataset", "batches", "task", "wrapped"),
+    *("params", "processes", "dataset", "batches", "task", "wrapped", "compute"),
     *("_saved", "_unread", "_attributes", "_stored_attributes"),
 )
 """Attributes of `Trainer` that are saved in another way, or that each run makes anew."""
@@ -144,8 +144,8 @@ class Trainer:
         if isinstance(task, ClipTraining):
             self.criterion = task.criterion
         self.task = task
-        self.dtype = pick_precision(params.precision, self.device)
-        self.scaled = self.dtype == torch.float16
+        self.compute = task.compute
+        self.scaled = self.compute.dtype == torch.float16
         scale = (loss_scale or INITIAL_SCALE) if self.scaled else 1.0
         self.scaler = torch.amp.GradScaler(self.device.type, scale)
         self.wrapped: nn.Module = task.step
@@ -524,7 +524,7 @@ class Trainer:
 
     def _forward(self, batch: Any, counts: Counts) -> dict[str, Tensor]:
         """Compute a batch's losses; for clips, `wrapped` is a `TrainingStep`, or DDP around one."""
-        with torch.autocast(self.device.type, self.dtype, enabled=self.dtype != torch.float32):
+        with self.compute.autocast():
             return self.wrapped(*self.task.arguments(batch), counts)
 
     def _global_counts(self, parts: list[Any]) -> Counts:

@@ -13,10 +13,10 @@ import torch
 from losh.bases.task import TrainingTask
 from losh.core.params import Params, TrainParams
 from losh.core.reuse.cache_key import library_versions
+from losh.core.runtime.compute import Compute
 from losh.core.runtime.distributed import Processes, Restart, start, stop
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import SCRATCH
-from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.progress import Progress
 from losh.data.clips.batches import GlobalBatches
 from losh.data.sample_digest import name_training_data, record_left_out
@@ -71,12 +71,11 @@ def train(
     folder, processes = RunFolder(params, root, scratch), start()
     try:
         processes.try_exchange()
-        with (
-            folder.opened(processes),
-            tf32_products(params.train.tf32),
-            memory_advice(*_LESS_MEMORY),
-        ):
-            run = partial(_run_training, params, root, out, metrics, folder, processes, loss_scale)
+        compute = Compute.choose(params.train.precision, params.train.tf32, processes.device)
+        with folder.opened(processes), compute.switches(), memory_advice(*_LESS_MEMORY):
+            run = partial(
+                _run_training, params, root, out, metrics, folder, processes, compute, loss_scale
+            )
             return _restarting(run, processes)
     finally:
         stop()
@@ -89,6 +88,7 @@ def _run_training(
     metrics: Path,
     folder: RunFolder,
     processes: Processes,
+    compute: Compute,
     loss_scale: float | None,
 ) -> dict[str, Any]:
     """Run a training from top to bottom: data, model, optimiser, epochs, validation, outputs."""
@@ -98,6 +98,7 @@ def _run_training(
     make_task = kind_of(params).part("training", ClipTraining)
     torch.manual_seed(options.seed)
     task = make_task(params, root)
+    task.compute = compute
     if is_main:
         print(f"train: {task.summary}, {processes.world} process(es) on {processes.device.type}")
     dataset = task.prepare_items(folder.path, processes)

@@ -24,6 +24,7 @@ from losh.bases.light.proposals import link_frames, redundancy
 from losh.core.configuration import check_params, parse_yaml
 from losh.core.media.resizing import InputSize
 from losh.core.recipes import use_recipe
+from losh.core.runtime.compute import Compute
 from losh.data.train_data import describe_train_data
 from losh.data.validation import share_of
 from losh.evaluate.evaluation import evaluate
@@ -62,7 +63,7 @@ def trained(light, cached, tmp_path_factory):
 
 def logits(model, data, short_side=48):
     texts = TextCache(model.text_encoder, torch.device("cpu"))
-    predictor = Predictor(model, texts, InputSize(short_side, 576), torch.float32, "mean")
+    predictor = Predictor(model, texts, InputSize(short_side, 576), Compute(), "mean")
     batches = predictor.windows(load_train_samples(["tiny"], data)[0][:4], data, False)
     return [[p.scores, *p.logits] for _, predictions in batches for p in predictions]
 

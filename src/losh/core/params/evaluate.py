@@ -5,6 +5,7 @@ from typing import Annotated, Literal, Self
 from pydantic import Field, model_validator
 
 from losh.core.params.section import (
+    TF32,
     BatchSize,
     Conflict,
     Epochs,
@@ -39,7 +40,7 @@ class EvaluateParams(Section):
     masks; zero_shot.sam2 names it. Published: null"""
     precision: Precision
     """As train.precision. Published: fp32"""
-    tf32: bool = False
+    tf32: TF32 = False
     """As train.tf32. Published: true (MTTR, SgMg, LoSh), false (ReferFormer)"""
     batch_size: BatchSize
     """Clips per batch. Published: 3"""

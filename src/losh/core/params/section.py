@@ -58,6 +58,7 @@ def takes(what: str) -> WrapValidator:
     return WrapValidator(check)
 
 
+TF32 = Annotated[bool | Literal["convolutions"], takes("false, convolutions or true")]
 JpegQuality = Annotated[
     Annotated[int, Field(ge=1, le=100)] | Literal["lossless"],
     takes("a whole number from 1 to 100, or lossless"),

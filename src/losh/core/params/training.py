@@ -5,6 +5,7 @@ from typing import Annotated, Literal, Self
 from pydantic import Field, model_validator
 
 from losh.core.params.section import (
+    TF32,
     BatchSize,
     Conflict,
     Epochs,
@@ -274,8 +275,9 @@ class TrainParams(Section):
     """Factor at each milestone. Published: 0.4"""
     precision: Precision
     """auto: on CUDA bf16 if the GPU has it, else fp16; fp32 elsewhere. Published: fp16"""
-    tf32: bool = False
-    """Allow TF32 on NVIDIA GPUs. Published: true (MTTR, SgMg, LoSh), false (ReferFormer)"""
+    tf32: TF32 = False
+    """TF32 on NVIDIA GPUs: false, convolutions or true. Published: true (MTTR, SgMg, LoSh), false
+    (ReferFormer)"""
     cache_features: bool = True
     """Compute the features of dinov2 or siglip once; false allows augmentation."""
     cache_precision: Literal["fp32", "bf16", "auto"] = "fp32"

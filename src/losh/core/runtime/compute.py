@@ -14,6 +14,7 @@ from losh.core.runtime.machine import pick_device
 
 TF32 = bool | Literal["convolutions"]
 """Where NVIDIA GPUs may round float32 factors to 10 bits: everywhere, nowhere, or there alone."""
+CPU = torch.device("cpu")
 CPU_BUDGET = 2**27
 """Bytes. A CPU gains nothing from more at once, which would only leave its caches."""
 _GPU_SHARE = 8
@@ -25,7 +26,7 @@ _TYPES = {"fp32": torch.float32, "bf16": torch.bfloat16, "fp16": torch.float16}
 class Compute:
     """Where and how networks compute. The defaults are a CPU's."""
 
-    device: torch.device = torch.device("cpu")
+    device: torch.device = CPU
     dtype: torch.dtype = torch.float32
     """Of mixed precision; float32 for none."""
     tf32: TF32 = False
