@@ -13,10 +13,6 @@ import pytest
 import torch
 from fixtures.small_models import (
     PIPELINES,
-    consistency_params,
-    loss_params,
-    random_flow,
-    random_targets,
     small_clips,
     small_model,
     words,
@@ -29,8 +25,6 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_leaves
 
 from losh.networks.losh.structures import copy_to
-from losh.train.criterion import Criterion
-from losh.train.step import TrainingBatch, TrainingStep
 from losh.train.trainer import update_weights
 
 CUDA = torch.device("cuda:0")
@@ -61,7 +55,6 @@ def mode() -> Iterator[FakeTensorMode]:
 @pytest.mark.parametrize("base", PIPELINES)
 @pytest.mark.integration
 def test_a_prediction_stays_on_its_device(base: str, joint: bool, mode: FakeTensorMode) -> None:
-    """The next test has a step of training."""
     model = small_model(base=base, backbone={"name": "resnet50", "checkpoint": None})
     given = on_cuda([small_clips(size=SIZE), words((5, 3)), words((2, 3), seed=1)], mode)
     weights = {name: on_cuda(value, mode) for name, value in model.state_dict().items()}
@@ -108,31 +101,13 @@ class Waits(TorchDispatchMode):
             self.places.append(f"{ours[-1].filename}:{ours[-1].lineno}")
 
 
-@pytest.mark.parametrize("base", PIPELINES)
-@pytest.mark.integration
-def test_a_step_waits_for_the_gpu_at_the_matching_alone(
-    base: str, mode: FakeTensorMode, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """A step without the matching itself, which runs on the host, and the backward pass."""
-    monkeypatch.setattr(
-        "losh.train.criterion.assign",
-        lambda costs: [(torch.arange(cost.shape[1]),) * 2 for cost in costs],
-    )
-    model = small_model(base=base, backbone={"name": "resnet50", "checkpoint": None}).train()
-    step = TrainingStep(model, Criterion(model.base, loss_params(), consistency_params()))
-    clips = small_clips(size=SIZE)
-    flow, targets = random_flow(clips), random_targets((2, 3), size=SIZE)
-    given = on_cuda([clips, words((5, 3)), words((2, 3), seed=1)], mode)
-    given.append([replace(one, masks=on_cuda(one.masks, mode)) for one in targets])
-    given.append(replace(on_cuda(flow, mode), valid=flow.valid))
-    weights = {name: on_cuda(x, mode) for name, x in step.state_dict(keep_vars=True).items()}
+def test_the_optimisers_step_never_waits(mode: FakeTensorMode, monkeypatch: pytest.MonkeyPatch):
+    """tests/train/test_waits.py has the rest of a training step."""
+    trained = on_cuda([*small_model().base.decoder.parameters()], mode)
     monkeypatch.setattr("torch.cuda.amp.common.amp_definitely_not_available", lambda: False)
     scaler, waits = torch.amp.GradScaler("cuda"), Waits()
-    trained = [x for x in weights.values() if x.requires_grad]
     with mode, waits:
-        counts = step.criterion.count(targets, flow)
-        total = functional_call(step, weights, (TrainingBatch(*given), counts))["total"]
-        scaler.scale(total)
+        scaler.scale(trained[0].sum())
         for parameter in trained:  # the backward pass itself asks for a real device
             parameter.grad = torch.zeros_like(parameter)
         norm = update_weights(AdamW(trained, fused=True), scaler, 0.1, scaled=True)

@@ -3,12 +3,11 @@
 from math import ceil
 from typing import Any
 
-import torch
 from torch import Tensor
 
 from losh.errors import UserError
 from losh.networks.losh.structures import TextFeats
-from losh.networks.losh.text_encoder import TextEncoder
+from losh.networks.losh.text_encoder import BERT_LIKE, TextEncoder, attention_bias
 
 
 class StagedText(TextEncoder):
@@ -19,7 +18,7 @@ class StagedText(TextEncoder):
 
     def __init__(self, source: str | dict[str, Any]) -> None:
         super().__init__(source)
-        if (kind := self.model.config.model_type) not in ("roberta", "xlm-roberta", "bert"):
+        if (kind := self.model.config.model_type) not in BERT_LIKE:
             raise UserError(
                 f"model.text_encoder is a {kind}, and samwise runs the layers of RoBERTa or BERT",
                 "Take roberta-base",
@@ -34,7 +33,7 @@ class StagedText(TextEncoder):
         """Run a stage's layers on words [B, S, D] with their padding [B, S]."""
         layers = self.model.encoder.layer
         first, last = (ceil(len(layers) * i / 3) for i in (index, index + 1))
-        bias = torch.zeros_like(pad, dtype=words.dtype).masked_fill(pad, -torch.inf)
+        bias = attention_bias(pad, words.dtype)
         for layer in layers[first:last]:
-            words = layer(words, bias[:, None, None])
+            words = layer(words, bias)
         return words

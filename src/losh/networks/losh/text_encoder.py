@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 
 EMBEDDED = Path(__file__).parent / "embedded_text_encoder"
 """Our small RoBERTa for MovingShapes, trained by scripts/weights/train_text_encoder.py."""
+BERT_LIKE = ("roberta", "xlm-roberta", "bert")
 _TOKENIZER_FILES = (
     "tokenizer.json",
     "tokenizer_config.json",
@@ -223,7 +224,10 @@ class TextEncoder(nn.Module):
 
     def forward(self, ids: Tensor, mask: Tensor) -> TextFeats:
         """Compute features of tokens: ids and mask int64 [B, S], 0 = padding; see `TextFeats`."""
-        out = self.model(input_ids=ids, attention_mask=mask)
+        given = mask
+        if self.training and self.model.config.model_type in BERT_LIKE:
+            given = attention_bias(mask == 0, self.model.dtype)  # else it waits to look for padding
+        out = self.model(input_ids=ids, attention_mask=given)
         words, pad = out.last_hidden_state, mask == 0
         if not self.pooled:
             return TextFeats(words, pad)
@@ -255,6 +259,11 @@ class TextEncoder(nn.Module):
                 features.append(SentenceFeatures(words[i, ~pad[i]], sentence))
         self.train(mode)
         return features
+
+
+def attention_bias(pad: Tensor, dtype: torch.dtype) -> Tensor:
+    """Turn padding [B, S] into what the layers of a `BERT_LIKE` add to scores, [B, 1, 1, S]."""
+    return torch.zeros_like(pad, dtype=dtype).masked_fill(pad, -torch.inf)[:, None, None]
 
 
 def pad_features(features: Sequence[SentenceFeatures]) -> TextFeats:
