@@ -2,7 +2,9 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
+from itertools import batched, chain
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -63,6 +65,7 @@ class VideoCache:
         unit: str = "video",
         size: Callable[[Task], int] = lambda _: 1,
         check: Callable[[Any], object] = lambda _: None,
+        together: int = 1,
     ) -> None:
         """Say how much is reused, and run the missing tasks in one process or several.
 
@@ -72,6 +75,7 @@ class VideoCache:
             total: the units of all tasks, missing or not.
             size: returns the units that a task has to compute.
             check: gets each result as it arrives, and may raise to stop early.
+            together: the fewest tasks that `work` gets at once, if it overlaps them.
         """
         count = sum(map(size, missing))
         if reused := total - count:
@@ -79,11 +83,13 @@ class VideoCache:
         title = f"{self.stage.rpartition('_')[2]} {self.dataset}"
         # An output that nobody deletes, as under Slurm, is too slow to list for every item.
         finish = partial(_finish_items, work, None if self._added.before else self._added)
+        groups = [*batched(missing, together, strict=False)]
+        needs = replace(requirements, min_items=-(-requirements.min_items // together))
         with (
             Progress(desc=title, total=count, unit=unit, disable=not count) as bar,
-            map_parts(finish, missing, requirements) as computed,
+            map_parts(finish, groups, needs) as computed,
         ):
-            for task, result in zip(missing, computed, strict=True):
+            for task, result in zip(missing, chain.from_iterable(computed), strict=True):
                 check(result)
                 self.rows[task.target] = result
                 bar.update(size(task))
@@ -104,14 +110,15 @@ class VideoCache:
 def _finish_items[Task: _Task](
     work: Callable[[Sequence[Task]], Iterable[Any]],
     added: "_AddedFiles | None",
-    tasks: Sequence[Task],
-) -> list[Any]:
-    results = []
+    groups: Sequence[Sequence[Task]],
+) -> list[list[Any]]:
+    tasks, results = [*chain.from_iterable(groups)], []
     for task, result in zip(tasks, work(tasks), strict=True):
         if added:
             added.note_first()
         results.append(result if isinstance(result, str) else write_item(task.target, result))
-    return results
+    in_order = iter(results)
+    return [[next(in_order) for _ in group] for group in groups]
 
 
 def _link_item(item: Path, target: Path) -> None:
