@@ -68,13 +68,13 @@ def _load_flow(params: Params) -> list[str]:
 
 def _try_flow(params: Params) -> list[str]:
     """Run a network of ptlflow once. `fetch_from_libraries` loads published weights."""
-    from losh.core.runtime.machine import pick_device
+    from losh.core.runtime.compute import Compute
     from losh.data.flow.names import method_named
     from losh.data.flow.networks import PtlflowNetwork
 
     if method_named(params.flow.model) is PtlflowNetwork:
         is_file = not is_checkpoint_name(params.flow.checkpoint)
-        PtlflowNetwork(params.flow, pick_device(), trained=is_file).require_running()
+        PtlflowNetwork(params.flow, Compute.choose().device, trained=is_file).require_running()
     return []
 
 

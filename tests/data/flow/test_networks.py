@@ -3,6 +3,7 @@
 import numpy as np
 import pytest
 import torch
+from fixtures.pretend_gpu import pretend_gpu
 from fixtures.tiny_training import TINY_FLOW, tiny_params
 from frame_folder import textured
 from safetensors.torch import save_file
@@ -107,3 +108,48 @@ def test_check_refuses_with_the_cause(model, checkpoint, words, fixes, tmp_path,
     with pytest.raises(UserError, match=words) as caught:
         require_runnable(tiny_params(flow__model=model, flow__checkpoint=checkpoint))
     assert list(caught.value.fixes) == fixes and "\n" not in str(caught.value)
+
+
+def fixed_size(inputs, flows):
+    return flows.view(1, *flows.shape[1:])
+
+
+def mean_of_the_batch(inputs, flows):
+    return flows + 100 * inputs["images"].mean()
+
+
+def little_memory(inputs, flows):
+    if len(flows) > 3:
+        raise torch.OutOfMemoryError("CUDA out of memory. Tried to allocate more")
+    return flows
+
+
+@pytest.mark.parametrize(
+    ("change", "batches"),
+    [
+        (lambda _, flows: flows, [4]),
+        (fixed_size, [1, 1, 1, 1]),
+        (mean_of_the_batch, [1, 1, 1, 1]),
+        (little_memory, [2, 2]),
+    ],
+)
+def test_a_gpu_gives_batches_to_the_networks_that_take_them(change, batches, tmp_path):
+    save_file(random_weights("fastflownet"), path := tmp_path / "own.safetensors")
+    frames, sizes = np.stack([textured(seed, 70, 70) for seed in range(3)]), []
+
+    def hook(_, inputs, outputs):
+        sizes.append(len(outputs["flows"]))
+        return {"flows": change(inputs[0], outputs["flows"])}
+
+    def flow():
+        own = method("fastflownet", path)
+        own.network.register_forward_hook(hook)
+        own.estimate_both(frames, [(0, 1), (1, 2)])
+        sizes.clear()
+        return np.array(own.estimate_both(frames, [(0, 1), (1, 2)]))
+
+    expected = flow()
+    with pretend_gpu("mps"):
+        found = flow()
+    assert sizes == batches
+    np.testing.assert_allclose(found, expected, atol=1e-3 * np.abs(expected).max())

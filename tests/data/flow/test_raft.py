@@ -1,5 +1,8 @@
 """RAFT through ptlflow: the network's input, where weights come from, the sense of its flow."""
 
+from contextlib import nullcontext
+from dataclasses import replace
+
 import numpy as np
 import pytest
 import torch
@@ -75,8 +78,9 @@ def moving(count):
     return np.stack([wide[:, 2 * t : 2 * t + 131] for t in range(count)])
 
 
+@pytest.mark.parametrize("device", ["cpu", "cuda"])
 @pytest.mark.parametrize("model", ["raft_small", "raft"])
-def test_the_flow_is_that_of_ptlflows_forward(model, tmp_path):
+def test_the_flow_is_that_of_ptlflows_forward(model, device, tmp_path):
     torch.manual_seed(0)
     weights = EMBEDDED.get(model, tmp_path / "random.pt")
     if model not in EMBEDDED:
@@ -86,7 +90,8 @@ def test_the_flow_is_that_of_ptlflows_forward(model, tmp_path):
     images = torch.from_numpy(frames).permute(0, 3, 1, 2) / 255
     with torch.no_grad():
         (expected,) = run_network(load_network(model, str(weights), 3), images, images.flip(0))
-    found = np.concatenate(FlowEstimator(params).estimate_both(frames, [(0, 1)]))
+    with pretend_gpu(device) if device == "cuda" else nullcontext():
+        found = np.concatenate(FlowEstimator(params, device).estimate_both(frames, [(0, 1)]))
     assert np.abs(found - expected.numpy()).max() < 1e-3 and expected.abs().max() > 0.1
 
 
@@ -101,17 +106,30 @@ def test_a_frame_is_encoded_once_and_a_pairs_bits_do_not_depend_on_its_batch():
     assert np.array_equal(np.concatenate([first, second], 1), whole)
 
 
-def test_a_gpus_batch_is_cut_to_the_cells_that_cudnn_takes(monkeypatch):
+def test_a_gpus_batch_is_cut_to_its_budget():
     params, pairs = PARAMS.model_copy(update={"iterations": 1}), [(0, 1), (1, 2)]
     expected, batches = FlowEstimator(params).estimate_both(moving(3), pairs), []
-    monkeypatch.setattr("losh.data.flow.raft._MOST_CELLS", 4 * 16 * 17 - 1)
     with pretend_gpu("cuda") as gpu:
         estimator = FlowEstimator(params, gpu.device)
+        estimator.compute = replace(estimator.compute, budget=35_000_000)
         head = estimator.network.update_block.flow_head
         head.register_forward_hook(lambda _, __, out: batches.append(len(out)))
         found = estimator.estimate_both(moving(3), pairs)
-    assert batches == [3, 1]
+    assert batches == [3, 1] and gpu.peak < estimator.compute.budget
     np.testing.assert_allclose(found, expected, atol=1e-3)
+
+
+def test_a_gpu_encodes_a_batchs_frames_together_and_iterates_with_few_operators():
+    operations, encoded = [], []
+    for iterations in (1, 2):
+        with pretend_gpu("cuda") as gpu:
+            params = PARAMS.model_copy(update={"iterations": iterations})
+            estimator = FlowEstimator(params, gpu.device)
+            estimator.network.fnet.register_forward_hook(lambda _, __, x: encoded.append(len(x)))
+            estimator.estimate_both(moving(3), [(0, 1), (1, 2)])
+        operations.append(gpu.operations)
+    assert encoded == [3, 3]
+    assert operations[1] - operations[0] < 50  # with views; ptlflow's modules take over 120
 
 
 def test_a_path_to_safetensors_or_to_a_torch_file(tmp_path, estimator):

@@ -11,12 +11,11 @@ from fixtures.frozen_encoders import save_frozen_encoders
 from fixtures.losh_sam2_models import save_losh_sam2_models
 from fixtures.pretend_gpu import KINDS, pretend_gpu
 from fixtures.ready_models import save_ready_models
-from fixtures.tiny_training import TINY_FLOW, prepare_dataset, store_dataset, tiny_params
+from fixtures.tiny_training import prepare_dataset, store_dataset, tiny_params
 
 import losh
 from losh.core.params import PublishedParams, ZeroShotParams
 from losh.core.runtime.machine import pick_device
-from losh.data.flow import compute as flow
 from losh.data.train_data import describe_train_data
 from losh.evaluate.evaluation import evaluate
 from losh.inference.factory import make_segmenter
@@ -100,12 +99,6 @@ def test_a_text_encoder_trains_in_fp16_with_checkpointed_blocks(
 
 
 @pytest.mark.integration
-def test_flow_waits_once_per_batch(windows, tmp_path, gpu):
-    index = flow.compute_flow(windows / "frames/tiny", tmp_path / "flow", TINY_FLOW, tmp_path)
-    pairs = [len(row["pairs"]) // 2 for row in index["videos"].values()]
-    assert gpu.waits.total() == sum(-(-n // TINY_FLOW.batch_size) for n in pairs) < sum(pairs)
-
-
 @pytest.fixture(scope="module")
 def davis(tmp_path_factory):
     root = tmp_path_factory.mktemp("davis")

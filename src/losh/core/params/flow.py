@@ -37,7 +37,7 @@ class FlowParams(Section):
     stored_stride: int = Field(ge=1, le=8)
     """Flow is stored at 1/stride of the size at which the method runs."""
     batch_size: BatchSize
-    """Frame pairs per batch."""
+    """Frame pairs per batch. On a GPU, RAFT takes as many as fill it instead."""
     on_error: OnError
     """Stop at a flow field that holds NaN, or skip it."""
     neighbours: int = Field(default=1, ge=1, le=16)

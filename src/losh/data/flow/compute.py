@@ -6,29 +6,33 @@ rounding error of at most 1/128 px is far below any method's own, and 512 px can
 """
 
 import io
-from collections.abc import Iterator, Mapping, Sequence
+import zlib
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import Future
 from contextlib import closing
 from functools import lru_cache, partial
-from itertools import batched
 from pathlib import Path
 from typing import Any
 
 import h5py
 import numpy as np
 
-from losh.core.media.resizing import resize_frame
 from losh.core.media.stores import FrameStore
 from losh.core.params import FlowParams
 from losh.core.reuse.store import prune_items, shared_items
 from losh.core.reuse.video_cache import gather_output
 from losh.core.runtime.files import atomic_write, write_json
+from losh.core.runtime.gpus import nvidia_driver
 from losh.core.runtime.hashes import sha256_of
 from losh.core.runtime.layout import SCRATCH
+from losh.core.runtime.machine import asked_device, core_count
 from losh.core.runtime.parallel import WorkerRequirements
-from losh.core.runtime.prefetch import read_ahead
+from losh.data.flow.batches import decoded_batches
 from losh.data.flow.cache import FlowCache, Pair, Task
 from losh.data.flow.method import FlowMethod
 from losh.data.flow.names import method_named, new_method
+from losh.data.flow.torch_method import TorchMethod, both_ways
+from losh.data.flow.write_behind import WriteBehind
 from losh.errors import UserError
 
 REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=4.0)
@@ -38,6 +42,10 @@ more.
 _WITHOUT_TORCH = WorkerRequirements(min_items=32)
 QUANTUM = 1 / 64
 """px of the stored grid."""
+_VIDEOS_OF_A_GPU = 32
+"""Videos that a GPU's process takes at once: it idles before the first and after the last."""
+_THREADS = 6
+"""Most that decode for a GPU, and most that pack. For an H200 each job needs two or three."""
 
 
 def compute_flow(
@@ -70,8 +78,10 @@ def compute_flow(
         work = partial(_compute_videos, frames_root.absolute(), params, cache.version)
         uses_torch = cache.missing and method_named(params.model).uses_torch
         needs = REQUIREMENTS if uses_torch else _WITHOUT_TORCH
+        has_gpu = uses_torch and asked_device() != "cpu" and nvidia_driver()
+        together = _VIDEOS_OF_A_GPU if has_gpu else 1
         cache.compute(
-            work, cache.missing, cache.total, needs, "frame pair", lambda task: len(task.lacking)
+            work, cache.missing, cache.total, needs, "frame pair", _lacking, together=together
         )
         cache.link({task.video: task.target for task in cache.tasks}, ".h5")
         if cache.tasks:  # a run that needs no flow removes none
@@ -85,46 +95,94 @@ def compute_flow(
     return index
 
 
+def _lacking(task: Task) -> int:
+    return len(task.lacking)
+
+
 def _compute_videos(
     frames_root: Path, params: FlowParams, version: str, tasks: Sequence[Task]
 ) -> Iterator[dict[str, Any]]:
-    """Write each video's flow; yield its row of the index, with `skipped` pairs and `marks`."""
-    # The next batch is decoded while the method runs.
-    with closing(read_ahead(_batches(FrameStore(frames_root), params, tasks), 1)) as batches:
-        for task in tasks:
-            fields, skipped = _estimate(task, params, version, batches)
-            write_fields(task.target, fields)
-            height, width = next(iter(fields.values())).shape[1:] if fields else (0, 0)
-            yield {
-                "pairs": sorted(fields),
-                "height": height,
-                "width": width,
-                "sha256": sha256_of(task.target),
-                "skipped": skipped,
-                "marks": [mark for pair, mark in task.marks.items() if pair in fields],
+    """Write each video's flow; yield its row of the index, with `skipped` pairs and `marks`.
+
+    This thread only runs the method. Others decode the next frames, and pack the last fields.
+    """
+    method = _new_estimator(params, version) if any(map(_lacking, tasks)) else None
+    on_gpu = method if isinstance(method, TorchMethod) and method.device.type != "cpu" else None
+    threads = max(1, min(_THREADS, core_count() // 2)) if on_gpu else 1
+
+    def batch_size(height: int, width: int) -> int:
+        return (on_gpu and on_gpu.filling_pairs(height, width)) or params.batch_size
+
+    def start(images: np.ndarray, pairs: list[Pair]) -> Callable[[], Sequence[np.ndarray]]:
+        if on_gpu:
+            return on_gpu.start_quantised(images, pairs, QUANTUM)
+        assert method is not None
+        both = method.estimate_both(images, pairs)
+        ways = [to_stored_grid(way, params.stored_stride) for way in both]
+        # Copies: a method may fill the same array again.
+        fields = [field.copy() for pair in zip(*ways, strict=True) for field in pair]
+        return lambda: fields
+
+    size = partial(running_size, params=params)
+    videos = decoded_batches(FrameStore(frames_root), tasks, size, batch_size, threads)
+    with closing(videos), WriteBehind(threads) as behind:
+        try:
+            for task, batches in zip(tasks, videos, strict=True):
+                parts = []
+                for pairs, images, indices in batches:
+                    fields = start(images, indices)
+                    parts.append(behind.submit(_quantised, task, params, pairs, fields))
+                    yield from behind.results()
+                behind.submit(_write_video, task, parts, is_result=True)
+                yield from behind.results()
+        except GeneratorExit:
+            raise
+        except BaseException:  # also Ctrl-C: the videos that have their flow are kept
+            yield from behind.results(wait=True)
+            raise
+        yield from behind.results(wait=True)
+
+
+_Part = tuple[dict[Pair, np.ndarray], list[tuple[Pair, str]]]
+"""The quantised flow of some pairs, both ways, and the skipped pairs with their faults."""
+
+
+def _quantised(
+    task: Task, params: FlowParams, pairs: Sequence[Pair], wait: Callable[[], Sequence[np.ndarray]]
+) -> _Part:
+    """Wait for a batch's fields on the stored grid, and quantise those that a GPU has not."""
+    found = dict(zip(both_ways(pairs), wait(), strict=True))
+    fields, skipped = {}, []
+    for pair in pairs:
+        try:
+            fields |= {
+                way: x if (x := found[way]).dtype == np.int16 else quantise(x, task.video, way)
+                for way in both_ways([pair])
             }
-
-
-def _estimate(
-    task: Task, params: FlowParams, version: str, batches: Iterator[tuple[np.ndarray, list[Pair]]]
-) -> tuple[dict[Pair, np.ndarray], list[tuple[Pair, str]]]:
-    """Return the quantised flow of a video's pairs, both ways, and the skipped pairs."""
-    fields = task.kept_fields()
-    skipped: list[tuple[Pair, str]] = []
-    for pairs in _cut(task.lacking, params):
-        both = _new_estimator(params, version).estimate_both(*next(batches))
-        forward, backward = (to_stored_grid(way, params.stored_stride) for way in both)
-        for (a, b), onward, back in zip(pairs, forward, backward, strict=True):
-            try:
-                fields |= {
-                    (a, b): quantise(onward, task.video, (a, b)),
-                    (b, a): quantise(back, task.video, (b, a)),
-                }
-            except NotStorable as error:
-                if params.on_error == "stop":
-                    raise
-                skipped.append(((a, b), str(error)))
+        except NotStorable as error:
+            if params.on_error == "stop":
+                raise
+            skipped.append((pair, str(error)))
     return fields, skipped
+
+
+def _write_video(task: Task, parts: Sequence[Future[_Part]]) -> dict[str, Any]:
+    """Write a video's kept and new flow; return its row."""
+    fields, skipped = task.kept_fields(), []
+    for part in parts:
+        new, faults = part.result()
+        fields |= new
+        skipped += faults
+    write_fields(task.target, fields)
+    height, width = next(iter(fields.values())).shape[1:] if fields else (0, 0)
+    return {
+        "pairs": sorted(fields),
+        "height": height,
+        "width": width,
+        "sha256": sha256_of(task.target),
+        "skipped": skipped,
+        "marks": [mark for pair, mark in task.marks.items() if pair in fields],
+    }
 
 
 @lru_cache(maxsize=1)
@@ -134,28 +192,6 @@ def _new_estimator(params: FlowParams, version: str) -> FlowMethod:
     `version`, the recipe's digest, is only a key of the cache: changed weights are loaded again.
     """
     return new_method(params)
-
-
-def _cut(pairs: Sequence[Pair], params: FlowParams) -> list[Sequence[Pair]]:
-    """Cut a video's pairs into batches."""
-    return [*batched(pairs, params.batch_size, strict=False)]
-
-
-def _batches(
-    frames: FrameStore, params: FlowParams, tasks: Sequence[Task]
-) -> Iterator[tuple[np.ndarray, list[Pair]]]:
-    """Decode the batches of all videos, in order.
-
-    A batch is its frames, uint8 [N, H, W, 3] RGB at `running_size`, and each pair's indices.
-    """
-    for task in tasks:
-        for pairs in _cut(task.lacking, params):
-            numbers = sorted({t for pair in pairs for t in pair})
-            images = [frames.frame(task.video, t) for t in numbers]
-            height, width = images[0].shape[:2]
-            size = running_size(height, width, params)
-            indices = [(numbers.index(a), numbers.index(b)) for a, b in pairs]
-            yield np.stack([resize_frame(image, size) for image in images]), indices
 
 
 def _pairs_by_video(frames: FrameStore, params: FlowParams) -> dict[str, list[Pair]]:
@@ -270,6 +306,8 @@ def write_fields(path: Path, fields: Mapping[Pair, np.ndarray]) -> None:
     steps = (
         np.stack([fields[pair] for pair in pairs]) if pairs else np.zeros((0, 2, 1, 1), np.int16)
     )
+    # HDF5's shuffle and gzip, done here: HDF5 lets one thread work at a time.
+    chunks = [zlib.compress(x.ravel().view(np.uint8).reshape(-1, 2).T.tobytes(), 6) for x in steps]
     options: dict[str, Any] = {"track_times": False}  # else the bytes would depend on the clock
     data = io.BytesIO()  # on a full disk, HDF5's own writing crashes the process
     with h5py.File(data, "w", libver=("v110", "v110")) as file:
@@ -282,6 +320,8 @@ def write_fields(path: Path, fields: Mapping[Pair, np.ndarray]) -> None:
         if pairs:
             options |= {"chunks": (1, *steps.shape[1:]), "compression": "gzip"}
             options |= {"compression_opts": 6, "shuffle": True}
-        file.create_dataset("flow", data=steps, **options)
+        flow = file.create_dataset("flow", steps.shape, steps.dtype, **options)
+        for i, chunk in enumerate(chunks):
+            flow.id.write_direct_chunk((i, 0, 0, 0), chunk)
     with atomic_write(path) as part:
         part.write_bytes(data.getbuffer())

@@ -1,7 +1,6 @@
 """The names that `flow.model` takes, and the method of each."""
 
 from losh.core.params import FlowParams
-from losh.core.runtime.machine import pick_device
 from losh.data.flow.method import FlowMethod
 
 
@@ -33,4 +32,8 @@ def new_method(params: FlowParams) -> FlowMethod:
         UserError: there is no such method, or it cannot be built with its weights.
     """
     method = method_named(params.model)
-    return method(params, pick_device()) if method.uses_torch else method(params)
+    if not method.uses_torch:
+        return method(params)
+    from losh.core.runtime.compute import Compute  # imports torch
+
+    return method(params, Compute.choose().device)

@@ -2,28 +2,33 @@
 
 import difflib
 import importlib.metadata
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
+import cv2
 import numpy as np
 
 from losh.core.params import FlowParams
 from losh.core.params.flow import WITHOUT_WEIGHTS, is_checkpoint_name
 from losh.data.flow.checkpoints import checkpoint_digest, import_ptlflow, load_weights, quietly
-from losh.data.flow.method import FlowMethod
+from losh.data.flow.torch_method import Pairs, TorchMethod
 from losh.errors import UserError, first_line, is_out_of_memory
 
 if TYPE_CHECKING:
     import torch  # functions import it: see raft.py
+    from torch import Tensor
 
 _TRIED_SIDES = (128, 192, 256)
 """Short sides in px. Networks with a pyramid fail below one of them."""
 _FRAMES_NEEDED = {"memfof": 3, "streamflow": 4}
 """Networks that take no pair. Their own errors speak only of the sizes of tensors."""
+_ROUNDING = 0.02
+"""A batch may change a field by this share of its mean size, through other kernels and TF32."""
 
 
-class PtlflowNetwork(FlowMethod):
+class PtlflowNetwork(TorchMethod):
     """The network `flow.model` of ptlflow, with the weights `flow.checkpoint`.
 
     Args:
@@ -32,8 +37,6 @@ class PtlflowNetwork(FlowMethod):
     Raises:
         UserError: see `require_names` and `load_weights`; or the network cannot be built here.
     """
-
-    uses_torch = True
 
     def __init__(
         self, params: FlowParams, device: "torch.device | str" = "cpu", trained: bool = True
@@ -46,19 +49,53 @@ class PtlflowNetwork(FlowMethod):
         if trained:
             load_weights(network, params.model, params.checkpoint)
         self.network = network.to(device).eval()
+        self._at_once: int | None = 1 if self.device.type == "cpu" else None
+        """Fields per call; None: not yet tried. A CPU gains nothing, and its bits would change."""
 
     @staticmethod
     def identity(params: FlowParams) -> dict[str, Any]:
         weights = checkpoint_digest(params.checkpoint)
         return {"weights": weights, "ptlflow": importlib.metadata.version("ptlflow")}
 
-    def estimate(self, first: np.ndarray, second: np.ndarray) -> np.ndarray:
-        """See `FlowMethod.estimate`. Pairs run one by one: some networks fix their batch's size.
+    def flow(self, frames: np.ndarray, pairs: Pairs) -> "Tensor":
+        """See `TorchMethod.flow`. On a GPU pairs run together, if the network takes batches.
 
         Raises:
             UserError: the network fails on this device or at this size.
         """
-        return np.stack([self._between(np.stack(pair)) for pair in zip(first, second, strict=True)])
+        import torch
+
+        if self._at_once is None and len(pairs) > 1:
+            self._at_once = sys.maxsize if self._takes_batches(*frames.shape[1:3]) else 1
+        pixels, fields = self.uploaded(frames), list["Tensor"]()
+        while batch := pairs[len(fields) :][: self._at_once]:
+            try:
+                fields += self._between(pixels, batch)
+            except Exception as error:
+                if len(batch) == 1 or not is_out_of_memory(error):
+                    raise
+                self._at_once = len(batch) // 2
+        return torch.stack(fields)
+
+    def _takes_batches(self, height: int, width: int) -> bool:
+        """Whether two pairs get the same flow together as alone.
+
+        Some networks fix their batch's size, draw random numbers, or take a mean over the batch.
+        """
+        import torch
+
+        noise = np.random.default_rng(0).integers(256, size=(2, height // 8, width // 8, 3))
+        light, dark = (cv2.resize(x.astype(np.uint8), (width, height)) for x in noise)
+        frames = [light, np.roll(light, 2, 1), dark // 2, np.roll(dark // 2, 3, 0)]
+        pixels, pairs = self.uploaded(np.stack(frames)), [(0, 1), (2, 3)]
+        alone = torch.cat([self._between(pixels, [pair]) for pair in pairs])
+        try:
+            together = self._between(pixels, pairs)
+        except Exception as error:
+            if not (isinstance(error, UserError) or is_out_of_memory(error)):
+                raise
+            return False
+        return bool((together - alone).abs().mean() <= _ROUNDING * alone.abs().mean())
 
     def require_running(self) -> None:
         """Run on a pair of noise at `flow.short_side`, or at 256 px if that is smaller.
@@ -79,9 +116,9 @@ class PtlflowNetwork(FlowMethod):
         raise fault
 
     def _fault_at(self, side: int) -> UserError | None:
-        pair = np.random.default_rng(0).integers(256, size=(2, side, side * 4 // 3, 3))
+        pair = np.random.default_rng(0).integers(256, size=(2, 1, side, side * 4 // 3, 3))
         try:
-            if np.isfinite(self._between(pair.astype(np.uint8))).all():
+            if np.isfinite(self.estimate(*pair.astype(np.uint8))).all():
                 return None
         except UserError as error:
             return error
@@ -90,14 +127,13 @@ class PtlflowNetwork(FlowMethod):
             "Take another flow.checkpoint or flow.model",
         )
 
-    def _between(self, pair: np.ndarray) -> np.ndarray:
-        """uint8 [2, H, W, 3] RGB -> float32 [2, H, W]."""
+    def _between(self, pixels: "Tensor", pairs: Pairs) -> "Tensor":
+        """uint8 [N, 3, H, W] RGB -> float32 [P, 2, H, W], in one call."""
         import torch
 
-        network, device = self.network, torch.device(self.device)
-        height, width = pair.shape[1:3]
+        network, device, (height, width) = self.network, self.device, pixels.shape[2:]
         # ptlflow takes BGR in 0 to 1.
-        images = torch.from_numpy(pair).to(device).permute(0, 3, 1, 2).flip(1).contiguous() / 255
+        images = torch.stack([pixels[t] for pair in pairs for t in pair]).flip(1).contiguous() / 255
         if hasattr(network, "use_tile_input") and network.train_size:
             # Tiles have the size of the training, and ptlflow fails if one is wider than the frame.
             rows, columns = network.train_size
@@ -106,10 +142,10 @@ class PtlflowNetwork(FlowMethod):
             f"{self.params.model} fails on two frames of {width} x {height} px on the device "
             f"{device.type}"
         )
-        # Every pair starts anew: DIP draws random numbers, and MemFlow has a memory.
-        with _seeded_run(failure, device), torch.no_grad():
-            flows = network({"images": images[None], "meta": {"is_seq_start": True}})["flows"]
-            return flows.reshape(2, height, width).float().cpu().numpy()
+        # Every call starts anew: DIP draws random numbers, and MemFlow has a memory.
+        with _seeded_run(failure, device):
+            inputs = {"images": images.unflatten(0, (-1, 2)), "meta": {"is_seq_start": True}}
+            return network(inputs)["flows"].reshape(len(pairs), 2, height, width).float()
 
 
 def require_names(params: FlowParams) -> None:

@@ -5,7 +5,6 @@ workers needs no more than `FlowEstimator.identity`.
 """
 
 import importlib.metadata
-from collections.abc import Sequence
 from itertools import batched
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -14,7 +13,7 @@ import numpy as np
 
 from losh.core.params import FlowParams
 from losh.data.flow.checkpoints import checkpoint_digest, import_ptlflow, load_weights
-from losh.data.flow.method import FlowMethod
+from losh.data.flow.torch_method import Pairs, TorchMethod
 
 if TYPE_CHECKING:
     import torch
@@ -24,8 +23,10 @@ if TYPE_CHECKING:
 EMBEDDED = {"raft_small": Path(__file__).parent / "weights" / "raft_small" / "model.safetensors"}
 SMALLEST_SIDE = 128  # px: 4 pyramid levels of 1/8 cells, and the sampler divides by (cells - 1)
 STRIDE = 8
-_MOST_CELLS = 2**16 - 1
-"""Of a batch: ptlflow gives grid_sample a row per cell, and cuDNN takes no more (pytorch#88380)."""
+_FILLING_CELLS = 2**17
+"""Of a GPU's batch. An iteration then takes far longer than its launches, even on an H200."""
+_CELL_BYTES = 40_000
+"""What the encoders or the iterations need for a cell, besides its correlations."""
 
 
 def new_network(model: str, iterations: int) -> "BaseModel":
@@ -94,31 +95,31 @@ def run_network(network: "BaseModel", first: "Tensor", second: "Tensor") -> "lis
 
 
 class _Encoded(NamedTuple):
-    """What RAFT's two encoders make of B frames, each [B, C, H / 8, W / 8]."""
+    """What RAFT's two encoders make of a frame, each [C, H / 8, W / 8]."""
 
     features: "Tensor"
     context: "Tensor"
 
 
-class FlowEstimator(FlowMethod):
+class FlowEstimator(TorchMethod):
     """RAFT (Teed and Deng, ECCV 2020) with the weights that params.yaml names.
 
-    It gives the flow of ptlflow's `forward` from the same modules, but encodes each frame once and
+    It gives the flow of ptlflow's `forward` from the same weights, but encodes each frame once and
     upsamples only the last iteration. Building one imports ptlflow, which takes 8 s.
 
     Raises:
         UserError: see `load_network`.
     """
 
-    uses_torch = True
-    device: "torch.device"
-
     def __init__(self, params: FlowParams, device: "torch.device | str" = "cpu") -> None:
         import torch
 
-        super().__init__(params, torch.device(device))
+        super().__init__(params, device)
         network = load_network(params.model, params.checkpoint, params.iterations)
         self.network = network.to(self.device)
+        if self.device.type == "cuda":  # not the features' encoder: instance norm would undo it
+            network.cnet.to(memory_format=torch.channels_last)
+            network.update_block.to(memory_format=torch.channels_last)
         self._last: tuple[np.ndarray, _Encoded] | None = None
 
     @staticmethod
@@ -129,49 +130,52 @@ class FlowEstimator(FlowMethod):
             "ptlflow": importlib.metadata.version("ptlflow"),
         }
 
-    def estimate(self, first: np.ndarray, second: np.ndarray) -> np.ndarray:
-        pairs = [(i, len(first) + i) for i in range(len(first))]
-        return self._flow(np.concatenate([first, second]), pairs)
+    def filling_pairs(self, height: int, width: int) -> int:
+        return self._at_once(height, width) // 2
 
-    def estimate_both(
-        self, frames: np.ndarray, pairs: Sequence[tuple[int, int]]
-    ) -> tuple[np.ndarray, np.ndarray]:
-        both = self._flow(frames, [way for a, b in pairs for way in ((a, b), (b, a))])
-        return both[::2], both[1::2]
-
-    def _flow(self, frames: np.ndarray, pairs: Sequence[tuple[int, int]]) -> np.ndarray:
-        """Return the flow [P, 2, H, W] of P pairs (source, target) of indices in `frames`."""
+    def flow(self, frames: np.ndarray, pairs: Pairs) -> "Tensor":
         import torch
 
+        height, width = frames.shape[1:3]
+        # On a CPU a larger batch is slower, and its size would change a pair's last bits.
+        size, is_cpu = self._at_once(height, width), self.device.type == "cpu"
         with torch.inference_mode():
-            encoded = {
-                t: self._encode(frames[t]) for t in sorted({t for pair in pairs for t in pair})
-            }
-            rows, columns = encoded[pairs[0][0]].features.shape[-2:]
-            height, width = frames.shape[1:3]
-            top, left = (STRIDE * rows - height) // 2, (STRIDE * columns - width) // 2
-            # On a CPU a larger batch is slower, and its size would change a pair's last bits.
-            size = 2 if self.device.type == "cpu" else max(1, _MOST_CELLS // (rows * columns))
+            used = sorted({t for pair in pairs for t in pair})
+            encoded = dict(
+                zip(used, self._encode(frames[used], 1 if is_cpu else size), strict=True)
+            )
             fields = []
             for batch in batched(pairs, size, strict=False):
                 flow = self._refine(
-                    torch.cat([encoded[a].features for a, _ in batch]),
-                    torch.cat([encoded[b].features for _, b in batch]),
-                    torch.cat([encoded[a].context for a, _ in batch]),
+                    torch.stack([encoded[a].features for a, _ in batch]),
+                    torch.stack([encoded[b].features for _, b in batch]),
+                    torch.stack([encoded[a].context for a, _ in batch]),
                 )
+                top, left = (flow.shape[2] - height) // 2, (flow.shape[3] - width) // 2
                 fields.append(flow[..., top : top + height, left : left + width])
-            return torch.cat(fields).cpu().numpy()
+            return torch.cat(fields)
 
-    def _encode(self, frame: np.ndarray) -> _Encoded:
-        """Encode a uint8 [H, W, 3] frame. The last one is kept: the next batch begins with it."""
-        import torch
+    def _at_once(self, height: int, width: int) -> int:
+        """Return how many fields are refined together: enough to fill a GPU, within its budget."""
+        if self.device.type == "cpu":
+            return 2
+        rows, columns = (-(-max(side, SMALLEST_SIDE) // STRIDE) for side in (height, width))
+        cells = rows * columns
+        needed = cells * (_CELL_BYTES + 4 * cells * 4 // 3)  # the pyramid adds a third
+        return max(1, min(_FILLING_CELLS // cells, self.compute.budget // needed))
 
-        if self._last is None or not np.array_equal(frame, self._last[0]):
-            pixels = torch.from_numpy(np.ascontiguousarray(frame[None])).to(self.device)
+    def _encode(self, frames: np.ndarray, size: int) -> list[_Encoded]:
+        """Encode uint8 [N, H, W, 3], `size` at once. The last is kept: it begins the next batch."""
+        found = [self._last[1]] if self._last and np.array_equal(frames[0], self._last[0]) else []
+        for first in range(len(found), len(frames), size):
+            pixels = self.uploaded(frames[first : first + size])
             # Channels-last rounds differently, and the iterations amplify that at occlusions.
-            image = 2 * pad_images(pixels.permute(0, 3, 1, 2).float() / 255)[0].contiguous() - 1
-            self._last = frame.copy(), _Encoded(self.network.fnet(image), self.network.cnet(image))
-        return self._last[1]
+            images = 2 * pad_images(pixels.float() / 255)[0].contiguous() - 1
+            found += map(
+                _Encoded, self.network.fnet(images), self.network.cnet(images), strict=True
+            )
+        self._last = frames[-1].copy(), found[-1]
+        return found
 
     def _refine(self, source: "Tensor", target: "Tensor", context: "Tensor") -> "Tensor":
         """Run RAFT's iterations (section 3.3) on [B, C, h, w] each -> flow [B, 2, 8 h, 8 w]."""
@@ -179,18 +183,22 @@ class FlowEstimator(FlowMethod):
         from ptlflow.models.raft.corr import CorrBlock
         from ptlflow.models.raft.utils import coords_grid, upflow8
 
+        from losh.data.flow.raft_loop import iterate
+
         network, update = self.network, self.network.update_block
-        look_up = CorrBlock(source, target, network.corr_levels, network.corr_radius)
         state = context[:, : network.hidden_dim].tanh()
         context = context[:, network.hidden_dim :].relu()
         cells = matches = coords_grid(len(source), *source.shape[2:], source.dtype, source.device)
-        for _ in range(network.iters - 1):
-            # The update block without its head for the weights of upsampling.
-            motion = update.encoder(matches - cells, look_up(matches))
-            state = update.gru(state, torch.cat([context, motion], 1))
-            matches = matches + update.flow_head(state)
-        _, weights, step = update(state, context, look_up(matches), matches - cells)
-        flow = matches + step - cells
-        if weights is None:  # RAFT-small interpolates
-            return upflow8(flow)
-        return network.upsample_flow(flow, weights)
+        if self.device.type == "cuda":
+            state, flow = iterate(network, source, target, state, context, cells)
+        else:  # ptlflow's modules, whose bits stored flow has
+            look_up = CorrBlock(source, target, network.corr_levels, network.corr_radius)
+            for _ in range(network.iters):
+                motion = update.encoder(matches - cells, look_up(matches))
+                state = update.gru(state, torch.cat([context, motion], 1))
+                matches = matches + update.flow_head(state)
+            flow = matches - cells
+        if not hasattr(update, "mask"):  # RAFT-small interpolates
+            return upflow8(flow.contiguous())
+        # ptlflow scales the weights so, and takes views that need these strides.
+        return network.upsample_flow(flow.contiguous(), 0.25 * update.mask(state).contiguous())
