@@ -29,18 +29,14 @@ def test_without_a_gpu_the_cores_and_the_batch_limit_the_processes(
     assert processes_wanted(2, batch) == 5
 
 
-def test_gpus_are_not_shared_and_attention_needs_no_plan_for_each_shape(monkeypatch):
+def test_gpus_are_not_shared(monkeypatch):
     monkeypatch.setattr("torch.cuda.is_available", lambda: True)
     monkeypatch.setattr("torch.cuda.device_count", lambda: 2)
     monkeypatch.setattr("torch.cuda.get_device_capability", lambda gpu: (9, 0))
     monkeypatch.delenv("LOSH_DEVICE", raising=False)
     monkeypatch.setenv("LOSH_PROCESSES", "3")
-    try:
-        with pytest.raises(UserError, match="LOSH_PROCESSES is 3, and there are 2 GPUs"):
-            processes_wanted()
-        assert not torch.backends.cuda.cudnn_sdp_enabled()
-    finally:
-        torch.backends.cuda.enable_cudnn_sdp(True)
+    with pytest.raises(UserError, match="LOSH_PROCESSES is 3, and there are 2 GPUs"):
+        processes_wanted()
 
 
 @pytest.fixture(scope="module")

@@ -10,9 +10,9 @@ from losh.core import params
 from losh.core.configuration import check_params
 from losh.core.reuse.cache_key import StageCode
 from losh.core.reuse.code import TOOL
+from losh.core.runtime.compute import Compute
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.machine import pick_device
-from losh.core.runtime.precision import pick_precision
 from losh.core.runtime.tagger import fetch_tagger
 from losh.core.runtime.tensor_files import load_tensors
 from losh.core.stage.startup import tune_process
@@ -32,7 +32,7 @@ DECIDES = {
     params.TrainParams: ["train"],
     params.EvaluateParams: ["evaluate"],
     check_params: ["train"],  # the epochs
-    pick_precision: ["find_candidates", "train", "evaluate"],
+    Compute: ["find_candidates", "train", "evaluate"],
     pick_device: ["compute_flow", "train", "evaluate"],
     tune_process: ["compute_flow", "train", "evaluate"],
     load_tensors: ["compute_flow", "train"],

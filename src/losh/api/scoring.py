@@ -21,7 +21,6 @@ from losh.core.media.overlap import a2d_scores
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
-from losh.core.runtime.precision import tf32_products
 from losh.data.clips.dataset import LoadedClip
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
@@ -158,7 +157,6 @@ def _evaluating(params: Params, network: nn.Module, **rules: Any) -> Iterator[Ne
         with (
             torch.random.fork_rng(devices=[device] if device.type == "cuda" else []),
             torch.autocast(device.type, enabled=False),
-            tf32_products(params.evaluate.tf32),
             torch.no_grad(),
         ):
             network.eval()

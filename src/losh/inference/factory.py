@@ -48,7 +48,7 @@ def network_segmenter(
         network,
         TextCache(network.text_encoder, device, fold=fold),
         options.input_size(config),
-        Compute.choose(options.precision, device=device),
+        Compute.choose(options.precision, options.tf32, device),
         options.rule,
         options.threshold,
         options.batch_size,

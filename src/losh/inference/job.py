@@ -21,7 +21,6 @@ from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.hub import PREFIX, model_identity, snapshot
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import asked_device, pick_device
-from losh.core.runtime.precision import pick_precision
 from losh.errors import UserError
 from losh.inference.options import Options
 from losh.inference.segmenter import Segmenter
@@ -168,13 +167,15 @@ class Job:
         ]
 
     def _arithmetic(self) -> str:
-        """Name the kind of device, and what `auto` means there; without a GPU, import no torch."""
+        """Name the kind of device, its precision and TF32; without a GPU, import no torch."""
         device = self.device
         if device is None and (asked_device() == "mps" or nvidia_driver()):
             device = pick_device()
         if device is None or device.type == "cpu":
             return "cpu"
-        return f"{device.type} {pick_precision(self.params.precision, device)}"
+        from losh.core.runtime.compute import Compute
+
+        return str(Compute.choose(self.params.precision, self.params.tf32, device))
 
     @property
     def _choosers(self) -> list[Path]:

@@ -13,6 +13,7 @@ from losh.core.runtime.layout import SCRATCH
 from losh.inference.uncached_size import UncachedSize
 
 if TYPE_CHECKING:  # it imports torch
+    from losh.core.runtime.compute import TF32
     from losh.inference.predictor import Rule
 
 
@@ -31,6 +32,7 @@ class Options:
     threshold: float = 0.5
     chunk: int | None = None
     precision: str = "auto"
+    tf32: "TF32" = "convolutions"
     batch_size: int = 8
     order: str = "window"
     candidates: ChoiceRule = "long_short"

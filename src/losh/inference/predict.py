@@ -17,7 +17,6 @@ from losh.core.media.masks import Rle, encode_mask
 from losh.core.media.patches import encode_labels
 from losh.core.media.videos import Size, StoredVideo
 from losh.core.reuse.items import read_item, row_of, write_item
-from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.ranks import Rank
 from losh.data.clips.samples import Sample, build_samples
@@ -72,8 +71,7 @@ def predict_streams(job: Job, sample: Sample, kept: FinishedParts) -> SampleMask
     key = "both streams", step.question(wanted, sample)
     if not step.find(key, [sample]):
         both = job.segmenter.with_both_streams()
-        with tf32_products(job.params.tf32):
-            found = [_sample_masks(x) for _, x in both.annotated_frames(wanted)] if both else []
+        found = [_sample_masks(x) for _, x in both.annotated_frames(wanted)] if both else []
         step.keep(key, [sample], found, Cost())
     return next(iter(read_masks(kept.item(key), list[SampleMasks])), None)
 
@@ -131,9 +129,8 @@ class _Step:
         if self._reads_windows:
             return self.keep(key, rows, masks := self._by_windows(pd.DataFrame(rows)), masks.cost)
         stored = StoredVideo(self.store, video)
-        with tf32_products(self.job.params.tf32):
-            track = partial(_track, stored, sentences, dict(sizes), order)
-            masks, chunk = within_memory(track, self.job.segmenter.tracker, stored.count)
+        track = partial(_track, stored, sentences, dict(sizes), order)
+        masks, chunk = within_memory(track, self.job.segmenter.tracker, stored.count)
         if chunk:
             print(
                 f"note: memory ran out for {video}, so its {stored.count} frames are read {chunk} "
@@ -217,11 +214,10 @@ class _Step:
             cost = Cost(min(wanted.halved, default=None))
             return batch, [replace(waiting.pop(one), cost=cost) for one in batch]
 
-        with tf32_products(self.job.params.tf32):
-            for sample, one in model.annotated_frames(wanted):
-                waiting[sample] = _sample_masks(one)
-                if all(other in waiting for other in batch_of[sample]):
-                    yield finished(batch_of[sample])
+        for sample, one in model.annotated_frames(wanted):
+            waiting[sample] = _sample_masks(one)
+            if all(other in waiting for other in batch_of[sample]):
+                yield finished(batch_of[sample])
         for batch in batches:
             if rest := [one for one in batch if one in waiting]:
                 yield finished(rest)

@@ -90,7 +90,7 @@ class Predictor:
     ) -> LoShOutput:
         """Run one forward pass in evaluation mode; `video` and `past` as in `LoSh.forward`."""
         self.model.eval()
-        with self.compute.autocast():
+        with self.compute.running():
             texts = self.texts.inputs(long), self.texts.inputs(short)
             joint = self.rule != "long"
             return self.model(clips, *texts, video, joint=joint, last_only=True, past=past)
@@ -126,7 +126,7 @@ class Predictor:
         elif best_only:
             queries = scores.mean(1).argmax(1, keepdim=True)
         rows = torch.arange(len(scores), device=device).repeat_interleave(queries.shape[1])
-        with self.compute.autocast() if mixed else nullcontext():
+        with self.compute.switches(), self.compute.autocast() if mixed else nullcontext():
             logits = [
                 self.model.base.refine(layer, rows, queries.flatten(), output.selected)
                 .unflatten(0, queries.shape)  # [E, N or 1, K, h, w]
@@ -178,12 +178,10 @@ class Predictor:
         device, texts = self.texts.device, self.texts
         cached = open_features(self.model, self.input_size, root, (s.dataset for s in samples))
         plan = self._plan(samples)[share]
-        if texts.frozen and self.by_video:
-            for sample in chain(*chain(*plan)):
-                texts.add([sample.long])
-                texts.add([sample.short])
-        elif texts.frozen:
-            texts.add(text for sample in samples for text in (sample.long, sample.short))
+        if texts.frozen:
+            asked = chain(*chain(*plan)) if self.by_video else samples
+            with self.compute.switches():
+                texts.add((text for x in asked for text in (x.long, x.short)), self.by_video)
         while plan:
             dataset = ClipDataset(root, [*chain(*plan)], self.input_size, features=cached)
             numbers = iter(range(len(dataset)))

@@ -40,13 +40,13 @@ class TextCache:
         self.frozen = frozen and not self._by_batch
         self.features: dict[str, SentenceFeatures] = {}
 
-    def add(self, sentences: Iterable[str]) -> None:
-        """Encode the sentences that have no features yet."""
+    def add(self, sentences: Iterable[str], alone: bool = False) -> None:
+        """Encode the sentences that have no features yet; `alone`, none rounds as others decide."""
         new = sorted({self.as_read(sentence) for sentence in sentences} - self.features.keys())
         if new:
             # Full precision even inside autocast: the features are reused for good.
             with torch.autocast(self.device.type, enabled=False):
-                features = self.encoder.features(new, self.device, batch_size=64)
+                features = self.encoder.features(new, self.device, 1 if alone else 64)
             self.features |= dict(zip(new, features, strict=True))
 
     def inputs(self, sentences: list[str]) -> TextFeats | TextIds:

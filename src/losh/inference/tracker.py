@@ -194,6 +194,6 @@ class WholeVideoTracker:
         pixels, pad = pad_frames([torch.from_numpy(images)], device, input_format)
         clips = Clips(pixels, pad, torch.arange(len(images), device=device)[None])
         model.eval()
-        with self.predictor.compute.autocast():
+        with self.predictor.compute.running():
             features = tuple(x[None].to(device) for x in cached)
             return clips, model.base.encode_video(clips.frames, clips.pad, features)

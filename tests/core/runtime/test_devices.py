@@ -29,7 +29,6 @@ def equip(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     monkeypatch.setattr("torch.cuda.get_device_name", lambda gpu: "Tesla")
     monkeypatch.setattr("torch.cuda.mem_get_info", lambda gpu: (2**30, 2**31))
-    monkeypatch.setattr("torch.backends.cuda.enable_cudnn_sdp", lambda enabled: None)
     for name in ("LOSH_DEVICE", "LOSH_PROCESSES", "CUDA_VISIBLE_DEVICES"):
         monkeypatch.delenv(name, raising=False)
     machine._warn_of_driver.cache_clear()

@@ -20,10 +20,10 @@ from fixtures.tiny_training import ROOT
 from safetensors.torch import load_file
 
 from losh.core.reuse import cache_key
+from losh.core.runtime.compute import Compute
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.evaluate.evaluation import evaluate
-from losh.networks.pretrained import computing
 from losh.video_tool.chooser.answers import answer
 from losh.video_tool.chooser.files import load_chooser
 from losh.video_tool.chooser.inputs import Question
@@ -213,7 +213,9 @@ def test_auto_takes_the_devices_precision_and_says_so(prepared, tmp_path, monkey
         data = tmp_path / taken / "data"
         shutil.copytree(prepared[1], data)
         monkeypatch.setattr(
-            computing, "pick_precision", lambda name, _, auto=types[taken]: types.get(name, auto)
+            Compute,
+            "choose",
+            lambda name, *_, auto=types[taken]: Compute(dtype=types.get(name, auto)),
         )
         assert searched_again(prepared, data, train__cache_precision="auto")
         index = json.loads((data / "features/refcoco/index.json").read_text())

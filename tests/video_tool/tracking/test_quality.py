@@ -66,7 +66,7 @@ def test_auto_is_float32_even_on_a_cpu_with_bfloat16(monkeypatch):
     capabilities = {"avx512_bf16": True, "amx_bf16": True}
     monkeypatch.setattr("torch.cpu.get_capabilities", lambda: capabilities, raising=False)
     names = None, "fp32", "bf16", "auto"
-    types = [computing.precision_of(ZeroShotParams(precision=name), CPU) for name in names]
+    types = [computing.compute_of(ZeroShotParams(precision=name), CPU).dtype for name in names]
     assert [one == torch.bfloat16 for one in types] == [False, False, True, False]
 
 

@@ -13,9 +13,9 @@ from huggingface_hub import errors
 
 from losh.core.configuration import check_params
 from losh.core.params import ZeroShotParams
+from losh.core.runtime.compute import Compute
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
-from losh.networks.pretrained import computing
 from losh.networks.pretrained.weights import Weights, find_weights
 from losh.train.inputs import take_model
 from losh.video_tool.candidates.candidate import Candidate
@@ -84,7 +84,7 @@ def test_machines_that_take_another_precision_share_no_video(copied_data, tmp_pa
     monkeypatch.setattr(find, "find_weights", lambda name: Weights(name, None, "1"))
     monkeypatch.setattr(find, "find_in_video", lambda _, p, *__: taken.append(p.precision) or {})
     for dtype in (torch.bfloat16, torch.bfloat16, torch.float32):  # as GPUs differ
-        monkeypatch.setattr(computing, "pick_precision", lambda *_, dtype=dtype: dtype)
+        monkeypatch.setattr(Compute, "choose", lambda *_, dtype=dtype: Compute(dtype=dtype))
         params = ZeroShotParams(precision="auto")
         find.find_candidates("tiny", "losh_sam2", params, copied_data, tmp_path / "scratch")
     assert taken == ["bf16"] * 2 + ["fp32"] * 2

@@ -16,6 +16,7 @@ from transformers import (
 )
 
 from losh.core.media.masks import encode
+from losh.core.runtime.compute import Compute
 from losh.video_tool.candidates.candidate import Candidate
 from losh.video_tool.predict.clips import ArrayClip
 from losh.video_tool.pretrained.grounding_dino import Detector
@@ -80,7 +81,7 @@ def test_grounded_sam2_follows_the_surest_boxes_both_ways(params, clip, monkeypa
     """The masks are those that transformers gives for the same boxes on the whole video."""
     fixed = FixedDetector(clip)
     monkeypatch.setattr(finders, "load_detector", lambda *_: fixed)
-    monkeypatch.setattr(finders, "pick_precision", lambda *_: torch.float16)  # as a T4 has it
+    monkeypatch.setattr(Compute, "choose", lambda *_: Compute(dtype=torch.float16))  # as on a T4
     found = find_in_video("grounded_sam2", params, clip, [(LONG, SHORT)])[SHORT]
     assert [round(one.score, 3) for one in found] == [0.8, 0.7]
     processor = Sam2VideoProcessor.from_pretrained(params.sam2)

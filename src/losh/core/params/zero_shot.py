@@ -45,7 +45,7 @@ class ZeroShotParams(Section):
     """fast (the sam2_ settings below), best (SAM 2 at 1024 px in every frame) or auto (best on
     CUDA). null: fast in the stages; auto in losh predict unless a sam2_ key is changed."""
     precision: Literal["fp32", "bf16", "auto"] | None = None
-    """Precision of losh_sam2 and SAM 2. auto: bf16 on a GPU that has it, fp32 on every CPU. null:
+    """Precision of the zero-shot models. auto: bf16 on a GPU that has it, fp32 on every CPU. null:
     fp32 in the stages, auto in losh predict."""
     cuts: bool | None = None
     """Detect scene cuts, and re-identify objects by colour after a cut or an absence. Also keeps

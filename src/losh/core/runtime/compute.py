@@ -4,13 +4,15 @@ Each entry point makes one `Compute` and passes it down. Nothing else sets the b
 """
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from typing import Literal, Self
+from typing import Any, Literal, Self, cast
 
 import torch
 
+from losh.core.runtime.gpus import kernel_problem
 from losh.core.runtime.machine import pick_device
+from losh.errors import UserError, first_line
 
 TF32 = bool | Literal["convolutions"]
 """Where NVIDIA GPUs may round float32 factors to 10 bits: everywhere, nowhere, or there alone."""
@@ -63,12 +65,46 @@ class Compute:
             yield
             return
         cuda, cudnn = torch.backends.cuda, torch.backends.cudnn
-        before = cuda.matmul.allow_tf32, cudnn.allow_tf32, cuda.cudnn_sdp_enabled()
-        cuda.matmul.allow_tf32, cudnn.allow_tf32 = self.tf32 is True, bool(self.tf32)
-        # cuDNN's attention makes a plan for each new shape, and nearly every batch of ours has one.
-        cuda.enable_cudnn_sdp(False)
-        try:
+        with ExitStack() as undo:
+            if cast(Any, torch.backends.mkldnn).matmul.fp32_precision == "bf16":
+                undo.callback(torch.set_float32_matmul_precision, "medium")  # a caller's choice
+            for backend, state, allowed in (
+                (cuda.matmul, cuda.matmul, self.tf32 is True),
+                (cudnn, cast(Any, cudnn).conv, bool(self.tf32)),
+            ):
+                # Reading allow_tf32 fails once a caller has set fp32_precision. Setting it sets
+                # both, and libraries read either.
+                if (state.fp32_precision == "tf32") != allowed:
+                    cast(Any, backend).allow_tf32 = allowed
+                    undo.callback(setattr, backend, "allow_tf32", not allowed)
+            # cuDNN's attention makes a plan for each new shape, and nearly every batch has one.
+            undo.callback(cuda.enable_cudnn_sdp, cuda.cudnn_sdp_enabled())
+            cuda.enable_cudnn_sdp(False)
             yield
-        finally:
-            cuda.matmul.allow_tf32, cudnn.allow_tf32 = before[:2]
-            cuda.enable_cudnn_sdp(before[2])
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Join `switches` and `autocast`, for a forward pass inside another program."""
+        with self.switches(), self.autocast():
+            yield
+
+    def __str__(self) -> str:
+        """Name all that decides results beyond rounding, for the keys of kept work."""
+        return f"{self.device.type} {self.dtype} tf32={self.tf32}"
+
+
+def named_device(name: str | torch.device | None) -> torch.device:
+    """Return a device that the user names, such as `cuda:1`; None: that of `pick_device`.
+
+    Raises:
+        UserError: there is no such device, or torch has no kernels for it.
+    """
+    if name is None:
+        return pick_device()
+    try:
+        device = torch.empty(0, device=name).device
+    except (RuntimeError, AssertionError) as error:
+        raise UserError(f"device {name} cannot be used ({first_line(error)})", "Try cpu") from None
+    if device.type == "cuda" and (problem := kernel_problem(device.index)):
+        raise UserError(problem)
+    return device

@@ -88,8 +88,6 @@ def pick_device(local_rank: int = 0) -> "torch.device":
         return torch.device("cpu")
     if problem := kernel_problem(local_rank):
         raise UserError(problem)
-    # cuDNN's attention makes a plan for each new shape, and nearly every batch of ours has one.
-    torch.backends.cuda.enable_cudnn_sdp(False)
     return torch.device("cuda", local_rank)
 
 

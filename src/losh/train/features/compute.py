@@ -30,7 +30,6 @@ from losh.core.runtime.layout import PACKAGE, SCRATCH
 from losh.core.runtime.locks import keep_newest
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.parallel import WorkerRequirements
-from losh.core.runtime.precision import pick_precision
 from losh.data.clips.samples import fold_text, read_expressions
 from losh.data.clips.scale import video_scales
 from losh.errors import UserError
@@ -49,6 +48,7 @@ from losh.train.features.plan import (
 if TYPE_CHECKING:
     from torch import Tensor
 
+    from losh.core.runtime.compute import Compute
     from losh.networks.pretrained.frozen.text import TextTower
     from losh.networks.pretrained.frozen.vision import FrameEncoders
 
@@ -207,13 +207,15 @@ def _encode_videos(
 ) -> Iterator[dict[str, str]]:
     from losh.networks.pretrained.frozen.vision import normalised
 
-    frames, device = FrameStore(root), pick_device()
+    frames, compute = FrameStore(root), _compute(precision)
     for task in tasks:
         video, target = task.name, task.target
         encoders, tensors = _frame_encoders(backbone, precision, target.parent), dict[str, Any]()
         for annotated, batch in _batches(task.wanted, 1 if video in scales else BATCH):
             images = np.stack([_tiles(frames, video, t, size, scales.get(video)) for t in batch])
-            for i, part in enumerate(encoders.encode(normalised(images, device), annotated)):
+            with compute.switches():
+                parts = encoders.encode(normalised(images, compute.device), annotated)
+            for i, part in enumerate(parts):
                 sheets = zip(batch, part.cpu().flatten(1, 2), strict=True)
                 tensors |= {f"{i}/{t}": x.clone() for t, x in sheets}
         yield {"sha256": _save(target, tensors)}
@@ -246,9 +248,18 @@ def _sentences(sentences: list[str], weights: Weights, items: Path, out: Path) -
 
 
 def _encode_sentences(weights: Weights, tasks: Sequence[_Sentence]) -> Iterator[dict[str, str]]:
+    compute = _compute("fp32")
     for task in tasks:
-        tower = _text_tower(weights, task.target.parent)
-        yield {"sha256": _save(task.target, {"text": tower.encode(task.text, pick_device())})}
+        with compute.switches():
+            features = _text_tower(weights, task.target.parent).encode(task.text, compute.device)
+        yield {"sha256": _save(task.target, {"text": features})}
+
+
+def _compute(precision: str) -> "Compute":
+    """Return how a worker computes. The stage has no parameter of TF32, and keeps PyTorch's."""
+    from losh.core.runtime.compute import Compute
+
+    return Compute.choose(precision, "convolutions")
 
 
 # Once per process. `items` stands for the weights: a cluster's worker may outlive their files.
@@ -257,7 +268,7 @@ def _frame_encoders(backbone: str, precision: str, items: Path) -> "FrameEncoder
     from losh.networks.pretrained.frozen.vision import FrameEncoders
 
     recipe = VisionRecipe(BackboneParams.model_validate_json(backbone))
-    return FrameEncoders(recipe, pick_precision(precision, pick_device()))
+    return FrameEncoders(recipe, _compute(precision).dtype)
 
 
 @lru_cache(maxsize=1)

@@ -180,6 +180,9 @@ def predict(
             "moves, as a conveyor belt does",
         ),
     ] = False,
+    device: Annotated[
+        str | None, Network(metavar="NAME", help="cpu, cuda:1, ... (default: a GPU, if any)")
+    ] = None,
 ) -> None:
     """Mask what sentences refer to in a video, a picture, or a folder of them.
 
@@ -221,7 +224,7 @@ def predict(
     files = replace(files, label_images=label_images, tracks=tracks)
     request = Request(clip, texts, files, shorts, rate, corrections, invert, start, end)
     request = replace(request, classes=[*map(str.strip, _as_typed(classes))], polygons=polygons)
-    if not run_predict(request, table, model, chosen, stills):
+    if not run_predict(request, table, model, chosen, stills, device):
         raise typer.Exit(1)
 
 

@@ -25,6 +25,7 @@ def run_predict(
     model: Path | None,
     settings: Settings,
     stills: bool = False,
+    device: str | None = None,
 ) -> bool:
     """Return whether every video has its outputs."""
     files = request.files
@@ -48,7 +49,7 @@ def run_predict(
         )
     stills = stills and not is_still(request.path)  # which stands alone anyway
     keep_freed_memory()
-    session = Session(model, settings, partial(print, flush=True), request.is_corrected)
+    session = Session(model, settings, partial(print, flush=True), request.is_corrected, device)
     say_waiting("reading the input and loading the model")
     if table or stills or videos_in(request.path):
         return predict_folder(session, request, table, stills)

@@ -10,7 +10,7 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import ZeroShotParams
 from losh.core.reuse.items import write_item
 from losh.core.runtime.machine import pick_device
-from losh.networks.pretrained.computing import autocast, precision_of
+from losh.networks.pretrained.computing import compute_of
 from losh.video_tool.candidates.key_frames import FLOW_SIZE, KeyFrame
 from losh.video_tool.candidates.proposals import Proposer
 
@@ -31,7 +31,7 @@ def detect_pictures(
     store, device = FrameStore(frames), pick_device()
     at_rest = np.zeros((*FLOW_SIZE[::-1], 2), np.float32)
     for name, target in tasks:
-        with autocast(device, precision_of(params, device)):
+        with compute_of(params, device).running():
             found = Proposer({0: KeyFrame(store.frame(name, 0), at_rest)}, params, device).classed()
         write_item(
             target, [{"label": r.label, "confidence": r.confidence, "mask": r.mask} for r in found]

@@ -12,7 +12,7 @@ from losh.core.params import ZeroShotParams
 from losh.core.reuse.items import read_item, write_item
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.machine import pick_device
-from losh.networks.pretrained.computing import autocast, precision_of
+from losh.networks.pretrained.computing import compute_of
 from losh.video_tool.pretrained.siglip import load_matcher
 
 BATCH = 16
@@ -34,7 +34,7 @@ class Embedder:
         for name, detections, target in tasks:
             image = store.frame(name, 0)
             masked = [(image, one["mask"]) for one in read_item(detections)]
-            with autocast(device, precision_of(self.params, device)):
+            with compute_of(self.params, device).running():
                 embeddings = load_matcher(self.params.matcher, device).regions(
                     masked, self.side, view
                 )
@@ -44,7 +44,7 @@ class Embedder:
     def captions(self, tasks: Sequence[tuple[str, Path]]) -> None:
         """Embed at most `BATCH` captions, each a text and its file."""
         device, texts = pick_device(), [text for text, _ in tasks]
-        with autocast(device, precision_of(self.params, device)):
+        with compute_of(self.params, device).running():
             embeddings = load_matcher(self.params.matcher, device).captions((texts * BATCH)[:BATCH])
         for (_, target), vector in zip(tasks, embeddings, strict=False):
             _save(target, vector[None])

@@ -12,8 +12,8 @@ import torch
 from PIL import Image
 
 from losh.core.media.masks import Rle, union
+from losh.core.runtime.compute import named_device
 from losh.core.runtime.limits import excerpt
-from losh.core.runtime.machine import pick_device
 from losh.core.runtime.tagger import NoTagger
 from losh.errors import UserError, first_line
 from losh.inference.factory import make_segmenter
@@ -383,17 +383,4 @@ def load(
     Raises:
         UserError: the file or the device does not exist, or the file is not a model file.
     """
-    return Model(model, _device(device), settings or Settings())
-
-
-def _device(device: str | torch.device | None) -> torch.device:
-    if device is None:
-        return pick_device()
-    try:
-        chosen = torch.device(device)
-        torch.empty(0, device=chosen)
-    except (RuntimeError, AssertionError) as error:
-        raise UserError(
-            f"device {device} cannot be used ({first_line(error)})", "Try cpu"
-        ) from None
-    return chosen
+    return Model(model, named_device(device), settings or Settings())

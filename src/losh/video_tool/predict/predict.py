@@ -109,7 +109,12 @@ class Session:
     """A model that is loaded once, when the first clip has passed its checks."""
 
     def __init__(
-        self, model: Path | None, settings: Settings | None, say: Say, is_corrected: bool = False
+        self,
+        model: Path | None,
+        settings: Settings | None,
+        say: Say,
+        is_corrected: bool = False,
+        device: str | None = None,
     ) -> None:
         """Choose the model.
 
@@ -117,6 +122,7 @@ class Session:
             model: as in `losh.load`. None: the model trained here; losh_sam2 if there is none, or
                 where `is_corrected` and that one takes no corrections.
             say: receives lines to show before the work begins.
+            device: as in `losh.load`.
 
         Raises:
             UserError: there is no such model.
@@ -125,7 +131,7 @@ class Session:
             model = READY_MODEL
         self.named, self.model = model, find_model(model)
         self.name = (model or self.model).name
-        self.settings, self.say = settings or Settings(), say
+        self.settings, self.say, self.device = settings or Settings(), say, device
         self.is_zero_shot = str(self.model) in MODELS or is_zero_shot_file(Path(self.model))
         self.loaded: Model | None = None
 
@@ -209,7 +215,7 @@ class Session:
         if self.loaded is None:
             from losh.video_tool.predict.model import load
 
-            model = load(self.named, settings=self.settings)
+            model = load(self.named, device=self.device, settings=self.settings)
             if is_corrected:
                 model.corrector()
             introduce(model, self.say, search)

@@ -12,7 +12,6 @@ import losh
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.reuse.ast_digest import code_digest
 from losh.core.runtime.hub import model_identity
-from losh.core.runtime.machine import pick_device
 from losh.core.runtime.manifests import Manifest, digests_of, manifest_of, read_manifest, why_kept
 from losh.data.download.folder_media import visible
 from losh.errors import UserError
@@ -100,11 +99,13 @@ class Receipts:
     @cached_property
     def _model(self) -> str:
         """Digest the weights, the settings and the code."""
+        from losh.core.runtime.compute import named_device
         from losh.networks.pretrained.computing import settled
 
         model, settings, params = str(self.session.model), self.session.settings, {}
         if self.session.is_zero_shot or settings.refine:
-            params = settled(settings.zero_shot_params(), pick_device()).model_dump()
+            device = named_device(self.session.device)
+            params = settled(settings.zero_shot_params(), device).model_dump()
         for key in WEIGHTS & params.keys():
             if key != "chooser" or params[key] not in (None, "embedded", "rules"):
                 with suppress(UserError):  # if the model needs these weights, it will say so

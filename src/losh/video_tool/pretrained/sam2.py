@@ -18,7 +18,8 @@ from transformers.image_utils import SizeDict
 from losh.core.media.masks import Box, Rle, Window, box_of, decode, encode, mask_iou
 from losh.core.media.videos import Size
 from losh.core.params import ZeroShotParams
-from losh.networks.pretrained.computing import autocast, is_best, precision_of
+from losh.core.runtime.compute import Compute
+from losh.networks.pretrained.computing import compute_of, is_best
 from losh.networks.pretrained.hiera import trim_encoder
 from losh.networks.pretrained.weights import find_weights, set_existing
 from losh.networks.products import with_fast_products
@@ -154,7 +155,7 @@ class Sam2:
 
     def computing(self) -> AbstractContextManager[object]:
         """Return the context in which the network must run."""
-        return autocast(self.device, self.dtype)
+        return Compute(self.device, self.dtype, "convolutions").running()
 
     def encode(self, image: np.ndarray, window: Window | None = None) -> Encoded:
         """Encode a frame, uint8 [H, W, 3] RGB, or a window of it."""
@@ -428,7 +429,7 @@ def load_sam2(params: ZeroShotParams, device: torch.device, fast: bool = True) -
     Args:
         fast: where the parameters leave side and memory open, take ours instead of the published.
     """
-    dtype = precision_of(params, device)
+    dtype = compute_of(params, device).dtype
     if is_best(params, device):
         return _load(params.sam2, None, None, False, device, dtype)
     return _load(params.sam2, params.sam2_side, params.sam2_memory, fast, device, dtype)

@@ -16,8 +16,8 @@ from torchvision.ops import box_iou
 from losh.core.media.masks import Rle, box_of, encode
 from losh.core.media.videos import Video
 from losh.core.params import ZeroShotParams
-from losh.core.runtime.precision import pick_precision
 from losh.core.runtime.progress import Progress
+from losh.networks.pretrained.computing import compute_of
 from losh.networks.pretrained.weights import find_weights, set_existing
 from losh.video_tool.candidates.candidate import Candidate, Candidates, Chooser, Expressions
 from losh.video_tool.candidates.key_frames import KeyFrames
@@ -53,12 +53,10 @@ class FinderModel(CandidateModel):
     def find(self, video: Video, sentences: Expressions) -> Candidates:
         """See CandidateModel. Where a prompt has several, GroundingDINO sets their `fits`."""
         params, device = self.params, self.device
-        dtype = pick_precision(params.precision or "auto", device)
         prompts = sorted({prompt_of(pair, params.prompt) for pair in sentences})
         wanted = np.linspace(0, video.count - 1, params.sampled_frames).round().astype(int).tolist()
         images = {t: frame.image for t, frame in enumerate(video.frames()) if t in wanted}
-        # SAM's memory is bf16, which does not mix with fp16.
-        with torch.autocast(device.type, dtype, enabled=dtype == torch.bfloat16):
+        with compute_of(params, device).running():
             found = _load(self.name, params, device).find(video, prompts, images)
             for long, short in sentences if params.prompt == "short" else ():
                 if len(found[short]) > 1:

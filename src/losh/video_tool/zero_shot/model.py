@@ -15,7 +15,7 @@ from losh.core.params.zero_shot import ChoiceRule
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.hub import model_size
 from losh.core.runtime.progress import say_waiting
-from losh.networks.pretrained.computing import autocast, precision_of
+from losh.networks.pretrained.computing import compute_of
 from losh.networks.pretrained.weights import find_weights, is_at_hand
 from losh.video_tool.candidates.candidate import (
     Candidate,
@@ -71,7 +71,7 @@ class CandidateModel(ABC):
     def propose(self, video: Video, sentences: Expressions) -> list[Ranking]:
         """Propose each sentence's candidates, and let the chooser rank them."""
         chooser = self.chooser or self.own_chooser
-        with autocast(self.device, precision_of(self.params, self.device)):
+        with compute_of(self.params, self.device).running():
             say_waiting("finding candidates")
             proposed, frames = self.proposals(video, sentences)
             say_waiting("choosing among the candidates")
