@@ -14,7 +14,7 @@ from losh.core.runtime.distributed import Processes
 from losh.data.train_data import describe_train_data
 from losh.short_text.matching import also_fits
 from losh.train.building import read_samples
-from losh.train.training import _batches, train
+from losh.train.training import global_batches, train
 
 GIRLS = [
     "yard,a girl is running,1,train,",
@@ -95,7 +95,7 @@ def test_a_training_counts_its_short_texts(rows, share, tmp_path, capsys):
 @pytest.mark.parametrize(("windows", "steps"), [(2, 230), (10, 230), (919, 230), (8000, 2000)])
 def test_the_recipe_repeats_a_few_clips_and_sees_each_of_thousands(windows, steps):
     options = losh.load_params(recipe="my_clips_dinov2").train
-    batches = _batches(["my_clips"] * windows, options, Processes(0, 1, "cpu"))
+    batches = global_batches(["my_clips"] * windows, options, Processes(0, 1, "cpu"))
     seen = {request.index for batch in batches.epoch(0) for request in batch}
     assert batches.steps == steps and len(seen) == windows
 

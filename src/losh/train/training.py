@@ -76,7 +76,7 @@ def train(
             run = partial(
                 _run_training, params, root, out, metrics, folder, processes, compute, loss_scale
             )
-            return _restarting(run, processes)
+            return restarting(run, processes)
     finally:
         stop()
 
@@ -102,7 +102,7 @@ def _run_training(
     if is_main:
         print(f"train: {task.summary}, {processes.world} process(es) on {processes.device.type}")
     dataset = task.prepare_items(folder.path, processes)
-    batches = _batches(task.sources, options, processes)
+    batches = global_batches(task.sources, options, processes)
 
     # Optimiser. The trainer makes it, tries a step, and resumes from a checkpoint if there is one.
     if is_main:
@@ -180,7 +180,7 @@ def _validate_and_save(
         task.save(folder.epoch_file(state.epoch))
 
 
-def _restarting(run: Callable[[], dict[str, Any]], processes: Processes) -> dict[str, Any]:
+def restarting[Result](run: Callable[[], Result], processes: Processes) -> Result:
     """Run a training, and resume with a smaller micro-batch whenever memory runs out."""
     while True:
         try:
@@ -192,7 +192,8 @@ def _restarting(run: Callable[[], dict[str, Any]], processes: Processes) -> dict
         torch.cuda.empty_cache()
 
 
-def _batches(sources: list[str], options: TrainParams, processes: Processes) -> GlobalBatches:
+def global_batches(sources: list[str], options: TrainParams, processes: Processes) -> GlobalBatches:
+    """Return the batches of a training whose items are of these datasets."""
     weights, least = options.sampling_weights, options.min_steps_per_epoch or 0
     is_small = len(sources) < least * options.batch_size
     return GlobalBatches(
