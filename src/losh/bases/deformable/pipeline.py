@@ -59,7 +59,7 @@ class DeformablePipeline(RVOSPipeline):
     """
 
     params: DeformableParams
-    uses_sentence = True
+    uses_sentence = batches_sentences = True
     mask_stride: ClassVar[int]
     """Pixels that a cell of `mask_features` spans."""
 

@@ -42,6 +42,7 @@ class MTTR(RVOSPipeline):
     """MTTR; see RVOSPipeline for the arguments."""
 
     params: Parameters
+    batches_sentences = True
 
     def __init__(
         self, params: Parameters, model: ModelParams, text_encoder: TextEncoder | None = None

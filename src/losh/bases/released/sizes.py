@@ -44,6 +44,11 @@ def published_sides(config: dict[str, Any], protocol: str | None) -> dict[str, i
     return {key: px for key, px in zip(SIDES, sides, strict=False) if key not in config["imported"]}
 
 
+def rounds_as_torchvision(config: dict[str, Any], protocol: str) -> bool:
+    """Whether a model file's base resizes such frames by torchvision's `Resize`."""
+    return config.get("model", {}).get("base") == "samwise" and protocol != "refcoco"
+
+
 def sides_on(config: dict[str, Any], kind: str, scoring: EvaluateParams | None) -> dict[str, int]:
     """Return both sides of an imported model on a kind of dataset, before `scoring` changes them.
 

@@ -50,6 +50,7 @@ class Pipeline(RVOSPipeline):
     params: Parameters
     backbone: Sam2
     text_encoder: StagedText
+    batches_sentences = True
 
     def __init__(
         self, params: Parameters, model: ModelParams, text_encoder: TextEncoder | None = None

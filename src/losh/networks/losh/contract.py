@@ -59,6 +59,8 @@ class RVOSPipeline(nn.Module, ABC):
     """True if it reads the text encoder's pooled sentence vector."""
     stable_queries: ClassVar[bool] = True
     """True if a query follows the same object in separate chunks of a video."""
+    batches_sentences: ClassVar[bool] = False
+    """True if padded words change no mask, so that a video's sentences may run as one batch."""
     chunk: int | None = None
     """Set by a base that remembers earlier frames: a video reaches `track` in chunks of exactly
     this length, but for the last."""

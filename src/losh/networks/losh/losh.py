@@ -16,6 +16,7 @@ from losh.networks.losh.structures import (
     Clips,
     LayerPred,
     LoShOutput,
+    Past,
     TextFeats,
     TextIds,
     Tokens,
@@ -75,7 +76,7 @@ class LoSh(TwoStreams):
         *,
         joint: bool = True,
         last_only: bool = False,
-        past: dict[int, dict] | None = None,
+        past: Past | None = None,
     ) -> LoShOutput:
         """Segment what the expressions refer to, in the K annotated frames of B clips.
 
@@ -87,7 +88,7 @@ class LoSh(TwoStreams):
             joint: False: the short stream runs only as far as the long one depends on it.
             last_only: only the last decoder layer's predictions.
             past: with a base that has a `chunk`, what these texts remember of the video's earlier
-                chunks, stream by stream. Give the same dict for all, and an empty one at first.
+                chunks. Give the same one for all, with empty dicts at first.
         """
         self._require_inputs(clips, short, joint)
 
@@ -98,7 +99,7 @@ class LoSh(TwoStreams):
             texts.append(self._text(short, clips))
 
         # One transformer too. In its encoder, the long stream may attend to the short one.
-        pasts = [None if past is None else past.setdefault(i, {}) for i in range(len(texts))]
+        pasts = past or (None, None)
         if self.one_batch:
             streams = self._with_cross_attention(selected, texts, joint, last_only, pasts[0])
         else:

@@ -8,7 +8,7 @@ C channels, H W pixels, h w cells, M rows of the transformer (a frame of an expr
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, fields, replace
-from typing import Any, Self
+from typing import Any, NamedTuple, Self
 
 import torch
 import torch.nn.functional as F
@@ -246,6 +246,14 @@ class LayerPred(Tensors):
         parts = torch.atleast_3d(scores), masks
         scores, masks = (x.float().unflatten(0, video.pad.shape[:2]) for x in parts)
         return LayerPred(scores, masks)
+
+
+class Past(NamedTuple):
+    """What each stream remembers of a video's earlier chunks; see `RVOSPipeline.track`."""
+
+    long: dict[str, Any]
+    """With cross-attention, that of both streams, which run as one batch."""
+    short: dict[str, Any]
 
 
 @dataclass(frozen=True)
