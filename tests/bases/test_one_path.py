@@ -108,7 +108,8 @@ def paths_of(model, size=SIZE, annotated=(1,)):
         return torch.stack([*step(TrainingBatch(clips, *inputs, random_flow(clips))).values()])
 
     def masks():
-        _, found = tracker._predict(*tracker._encode(images, ()), ("abcde", "abc"), 0)
+        pair = "abcde", "abc"
+        found, _ = tracker.predict(*tracker._encode(images, ()), [pair], {pair: 0})[pair]
         return torch.cat([x.flatten() for x in (found.scores, *found.logits)])
 
     return {"loss": loss, "masks": masks}

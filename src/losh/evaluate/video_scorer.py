@@ -1,5 +1,6 @@
 """Score expressions over whole videos, frame by frame, by J and F."""
 
+import os
 import zipfile
 from dataclasses import dataclass, field, replace
 from itertools import starmap
@@ -20,17 +21,22 @@ from losh.core.media.j_and_f import (
 from losh.core.media.masks import Areas, Rle, area, decode, encode_mask
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import add_to_zip
+from losh.core.runtime.machine import core_count, worker_count
+from losh.core.runtime.threads import mapped
 from losh.errors import NotFinite, UserError
 from losh.evaluate.davis import UnsupervisedVideo, mean_scores
 from losh.evaluate.diagnostics import is_right_object
 from losh.evaluate.instances import Counts, count_objects
 from losh.evaluate.mask_files import MaskNames, label_png, mask_png
-from losh.evaluate.mask_metrics import mean_metrics, measure_mask
+from losh.evaluate.mask_metrics import MASK_METRICS, mean_metrics, measure_mask
 from losh.evaluate.oracles import trivial_objects
 from losh.evaluate.outcomes import outcome, outline_ious
 from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, ShownMask
 from losh.inference.finished_parts import Part
 from losh.inference.masks import FrameMask, by_video
+
+THREADS = 8
+"""The most that score a video's frames. More would only wait for Python's lock."""
 
 
 class _Annotation:
@@ -167,13 +173,25 @@ class VideoScorer:
         masks = setup.masks.of_video(video, rows, self.label_maps)
         names, annotated = MaskNames(setup.store.index), {*setup.store.videos[video]["annotated"]}
         scores, pngs, tracks = VideoScores(), dict[str, bytes](), [list[_Frame]() for _ in rows]
-        for t, of_frame in masks.frames.items():
+
+        def work(t: int) -> list[tuple[bytes | None, _Frame | None]]:
             truth = _Annotation(setup.store, video, t) if t in annotated else None
-            for row, found, track in zip(rows, of_frame, tracks, strict=True):
-                if setup.params.write_masks or (self.submission and row.submitted):
-                    pngs[names.folder + names.mask(row, t)] = mask_png(decode(found.mask))
-                if truth and row.instance:
-                    track.append(frame := self._score_frame(row, t, found, truth))
+            return [
+                (
+                    mask_png(decode(found.mask)) if is_written else None,
+                    self._score_frame(row, t, found, truth) if truth and row.instance else None,
+                )
+                for row, found, is_written in zip(rows, masks.frames[t], written, strict=True)
+            ]
+
+        written = [setup.params.write_masks or (self.submission and x.submitted) for x in rows]
+        done = mapped(work, masks.frames, _threads())
+        for t, of_frame in zip(masks.frames, done, strict=True):
+            for row, (png, frame), track in zip(rows, of_frame, tracks, strict=True):
+                if png:
+                    pngs[names.folder + names.mask(row, t)] = png
+                if frame:
+                    track.append(frame)
                     scores.counts += [frame.counts] if frame.counts else []
                     if frame.areas:
                         scores.areas[f"{video}/{row.expression_id}/{t}"] = frame.areas
@@ -232,6 +250,12 @@ class VideoScorer:
             chosen = trivial_objects(truth.areas, unions)
             frame.trivial = {name: truth.compare(x, row.instance) for name, x in chosen.items()}
         return frame
+
+
+def _threads() -> int:
+    """Count the threads that score frames. A user's metrics need not bear any, and so get one."""
+    processes = int(os.environ.get("LOCAL_WORLD_SIZE", "1"))
+    return 1 if MASK_METRICS else worker_count(min(THREADS, core_count() // processes))
 
 
 def _row_of(row: Any, found: list[FrameMask], frames: list[_Frame]) -> ExpressionRow:

@@ -8,11 +8,14 @@ from torch import Tensor, nn
 from losh.errors import NotFinite
 
 
+def extremes(outputs: Iterable[Tensor]) -> list[Tensor]:
+    """Return each one's lowest and highest value, [1] each. They show NaN too."""
+    return [end[None].float() for x in outputs if x.numel() for end in (x.amin(), x.amax())]
+
+
 def require_finite(outputs: Iterable[Tensor], model: nn.Module, dtype: torch.dtype) -> None:
     """Raise NotFinite, with the cause, unless all outputs of a model that ran in `dtype` are."""
-    # The extremes show NaN too, and need no tensor of the outputs' size.
-    ends = [end.float() for x in outputs if x.numel() for end in (x.amin(), x.amax())]
-    if not ends or torch.stack(ends).isfinite().all():
+    if not (ends := extremes(outputs)) or torch.cat(ends).isfinite().all():
         return
     what = "the network's scores or mask logits are not finite"
     diverged = "Take an earlier model file, or train again with a lower learning rate"

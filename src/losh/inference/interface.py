@@ -1,11 +1,12 @@
 """The interface of a tracker: a video and sentences in, one object per sentence and frame out."""
 
-from collections.abc import Generator, Sequence
-from typing import Protocol, runtime_checkable
+from collections.abc import Callable, Generator, Sequence
+from typing import NamedTuple, Protocol, runtime_checkable
 
 import numpy as np
 
 from losh.core.media.masks import Rle
+from losh.core.media.packed_masks import PackedMasks
 from losh.core.media.videos import Picture, Size, Video
 
 
@@ -24,6 +25,17 @@ class TrackedObject(Protocol):
 
     def stream_masks(self, size: Size) -> np.ndarray:
         """Return the mask that each stream gives alone: bool [S, H, W]."""
+
+
+class ChunkPlace(NamedTuple):
+    """The `place` of a `TrackedObject` whose masks a GPU makes for all its chunk at once."""
+
+    masks: Callable[[Size, tuple[int, ...]], PackedMasks]
+    """Gives those of all frames and sentences at a size. With the numbers of some sentences, it
+    gives each one's pixels in their `label_map` instead."""
+    frame: int
+    sentence: int
+    sentences: int
 
 
 @runtime_checkable

@@ -1,17 +1,15 @@
-"""The tracker of a base that remembers earlier frames, as SAMWISE does."""
+"""The tracker of a base that remembers earlier frames."""
 
 import sys
 from collections.abc import Generator, Sequence
 from dataclasses import dataclass, field
 from itertools import batched
-from typing import Any
 
 from tqdm import tqdm
 
 from losh.core.media.videos import Picture, Size, Video
 from losh.inference.interface import TrackedObject
-from losh.inference.tracker import PredictedObject, WholeVideoTracker
-from losh.networks.losh.structures import size_of
+from losh.inference.tracker import WholeVideoTracker
 
 _LONG = 60.0
 """Seconds of a video from which a user on a CPU is told of them."""
@@ -33,23 +31,14 @@ class MemoryTracker(WholeVideoTracker):
     def start[F: Picture](
         self, video: Video[F], sentences: Sequence[tuple[str, str]]
     ) -> Generator[tuple[F, Sequence[TrackedObject]]]:
-        """See Tracker. `encode_video` runs once per chunk, for all sentences."""
-        predictor, inside = self.predictor, self.predictor.input_size.size_of(*video.size)
-        pieces = batched(range(video.count), predictor.model.base.chunk or 1, strict=False)
-        pasts: dict[tuple[str, str], dict[int, Any]] = {(a, b): {} for a, b in sentences}
-        self._tell_time(video.count, len(pasts), inside)
-        for frames, encoded in self._chunks(video, [*map(len, pieces)]):
-            clips, features = encoded()
-            common, tracks = (predictor, self.protocol, size_of(clips.pad.shape[2:]), inside), {}
-            for (long, short), past in pasts.items():
-                output = predictor.run(clips, [long], [short], features, past)
-                (tracks[long, short],) = predictor.predictions(output, query=0, mixed=True)
-                del output  # not beside the next sentence's
-            ordered = [tracks[long, short] for long, short in sentences]
-            del clips, features, encoded  # nor beside the next chunk's
-            for k, frame in enumerate(frames):
-                objects = [(float(x.scores[k, 0]), [s[k] for s in x.logits]) for x in ordered]
-                yield frame, [PredictedObject(score, logits, *common) for score, logits in objects]
+        """See Tracker. A user on a CPU is told the time first, if it is long."""
+        size = self.predictor.input_size.size_of(*video.size)
+        self._tell_time(video.count, len({*map(tuple, sentences)}), size)
+        yield from super().start(video, sentences)
+
+    def _lengths(self, video: Video) -> list[int]:
+        pieces = batched(range(video.count), self.predictor.model.base.chunk or 1, strict=False)
+        return [*map(len, pieces)]
 
     def _tell_time(self, frames: int, sentences: int, size: Size) -> None:
         model = self.predictor.model

@@ -1,13 +1,20 @@
 """A trained network, LoSh or its base pipeline alone, as a `Segmenter`."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
+import torch
+from torch import Tensor
+
+from losh.core.media.packed_masks import fetch_masks
+from losh.core.media.resized_frames import LoadedVideo
+from losh.core.media.videos import StoredVideo
+from losh.data.clips.batches import Batch
 from losh.data.clips.samples import Sample
 from losh.inference.memory_tracker import MemoryTracker
-from losh.inference.predictor import Predictor, Rule
+from losh.inference.predictor import Prediction, Predictor, Rule
 from losh.inference.segmenter import Predictions, SamplePrediction, SampleSet, Segmenter
 from losh.inference.tracker import WholeVideoTracker
 from losh.networks.losh.header import CHOOSES_FOR, TEXT_CONFIG
@@ -42,11 +49,16 @@ class NetworkSegmenter(Segmenter):
             predictor.model.reads_short(predictor.rule),
         )
         self.predictor, self.config, self.protocol, self.chunk = predictor, config, protocol, chunk
+        self.threads = predictor.threads
 
     @property
     def network(self) -> NetworkSegmenter:
         """This segmenter, which holds the trained network."""
         return self
+
+    def load(self, video: StoredVideo) -> StoredVideo:
+        """See Segmenter."""
+        return LoadedVideo.of(video, self.predictor.input_size, self.threads)
 
     def batches(self, wanted: SampleSet) -> list[list[Sample]]:
         """Return this process's samples, in the batches that are predicted together."""
@@ -67,15 +79,21 @@ class NetworkSegmenter(Segmenter):
             wanted.samples, wanted.root, False, wanted.skipped, wanted.share, wanted.halved
         )
         for batch, predictions in batches:
-            for (clip, sample), prediction in zip(batch.samples(), predictions, strict=True):
-                sizes = batch.sizes(clip, wanted.size(sample))
-                masks, best = predictor.masks(prediction, 0, sizes, self.protocol), prediction.best
-                streams = masks[best : best + 1]
-                if len(prediction.logits) > 1:
-                    chosen = [stream[0, best : best + 1] for stream in prediction.logits]
-                    streams = predictor.stream_masks(chosen, sizes, self.protocol)
-                scores = prediction.scores[0].cpu().double().numpy()
+            fetched = fetch_masks(self._cut(wanted, batch, predictions))
+            for (_, sample), one in zip(batch.samples(), predictions, strict=True):
+                masks, best, scores = next(fetched), one.best, one.scores[0].double().numpy()
+                streams = next(fetched) if len(one.logits) > 1 else masks[best][None]
                 yield sample, SamplePrediction(scores, masks, best, streams)
+
+    def _cut(self, wanted: SampleSet, batch: Batch, found: list[Prediction]) -> Iterator[Tensor]:
+        """Yield each sample's masks and, of two streams, then the best query's by each alone."""
+        for (clip, sample), one in zip(batch.samples(), found, strict=True):
+            target = batch.sizes(clip, wanted.size(sample)), self.protocol
+            yield self.predictor.cut([x[0] for x in one.logits], *target)
+            if len(one.logits) > 1:
+                yield self.predictor.cut(
+                    [torch.stack([x[0, one.best] for x in one.logits])], *target
+                )
 
     def _predictor_for(self, wanted: SampleSet) -> Predictor:
         """Keep the videos of a user's folder apart, since the user edits them one by one."""

@@ -5,7 +5,7 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Self
 
-from losh.bases.released.sizes import published_sides
+from losh.bases.released.sizes import published_sides, rounds_as_torchvision
 from losh.core.media.resizing import InputSize, TorchvisionSize
 from losh.core.params import EvaluateParams, ZeroShotParams
 from losh.core.params.zero_shot import ChoiceRule
@@ -62,7 +62,7 @@ class Options:
         trained = InputSize.from_config(config | published)
         short = self.short_side or trained.short_side
         long = self.long_side or round(trained.long_side * short / trained.short_side)
-        if config.get("model", {}).get("base") == "samwise" and self.protocol != "refcoco":
+        if rounds_as_torchvision(config, self.protocol):
             return TorchvisionSize(short, long, trained.resize_filter)
         if (short, long) == (trained.short_side, trained.long_side):
             return trained

@@ -3,26 +3,24 @@
 No true mask is read here but for its size, and no model is loaded while all masks are kept.
 """
 
-from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
 from itertools import groupby
 from typing import Any
 
-import numpy as np
 import pandas as pd
 
-from losh.core.media.masks import Rle, encode_mask
-from losh.core.media.patches import encode_labels
-from losh.core.media.videos import Size, StoredVideo
+from losh.core.media.videos import StoredVideo
 from losh.core.reuse.items import read_item, row_of, write_item
+from losh.core.runtime.prefetch import read_ahead
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.ranks import Rank
+from losh.core.runtime.threads import WorkBehind
 from losh.data.clips.samples import Sample, build_samples
 from losh.errors import NotFinite, UserError
+from losh.inference.encoding import sample_masks, track_video
 from losh.inference.finished_parts import FinishedParts, Part, read_masks
-from losh.inference.interface import CandidateObject, TrackedObject, Tracker, refusal_of
 from losh.inference.job import Job, StageOutputs
 from losh.inference.masks import (
     Cost,
@@ -37,6 +35,9 @@ from losh.inference.masks import (
 )
 from losh.inference.segmenter import SamplePrediction, SampleSet, frame_of
 from losh.networks.losh.header import require_window
+
+BEHIND = 256
+"""Frames or samples whose masks may wait for the thread that encodes and writes them."""
 
 
 def predict(
@@ -71,8 +72,8 @@ def predict_streams(job: Job, sample: Sample, kept: FinishedParts) -> SampleMask
     key = "both streams", step.question(wanted, sample)
     if not step.find(key, [sample]):
         both = job.segmenter.with_both_streams()
-        found = [_sample_masks(x) for _, x in both.annotated_frames(wanted)] if both else []
-        step.keep(key, [sample], found, Cost())
+        found = [sample_masks(x) for _, x in both.annotated_frames(wanted)] if both else []
+        step.keep(Predicted(), key, [sample], found, Cost())
     return next(iter(read_masks(kept.item(key), list[SampleMasks])), None)
 
 
@@ -86,7 +87,7 @@ class _Step:
 
     def videos(self, expressions: pd.DataFrame, label_maps: bool) -> Predicted:
         """Predict whole videos. Where few frames are stored, a network reads each one's window."""
-        found, missing = Predicted(), list[tuple[list[Any], Callable[[], KeptPart]]]()
+        found, missing = Predicted(), list[tuple[str, list[Any], Any]]()
         for _, video, rows in by_video(self.store, expressions)[self.process.share]:
             key = None
             with suppress(UserError):  # the prediction stops at it, or skips it
@@ -94,19 +95,33 @@ class _Step:
             if key and (part := self.find(key, rows)):
                 found.parts.append(part)
             else:
-                missing.append((rows, partial(self._video, video, rows, label_maps)))
-        if missing:
-            _ = self.job.segmenter  # a fault of the model skips no video
-        with self._progress("video", len(missing)) as bar:
-            for rows, run in missing:
+                missing.append((video, rows, key))
+        if not missing:
+            return found
+        model = self.job.segmenter  # a fault of the model skips no video
+        videos = (StoredVideo(self.store, video) for video, *_ in missing)
+        if model.threads and not self._reads_windows:
+            videos = read_ahead(map(model.load, videos), 1)
+        with (
+            self._progress("video", len(missing)) as bar,
+            self._behind() as behind,
+            closing(videos),
+        ):
+            for stored, (video, rows, key) in zip(videos, missing, strict=True):
                 try:
-                    found.parts.append(run())
+                    key = key or self._asked(video, rows, label_maps)
+                    masks = self._video(stored, rows, key, behind)
                 except UserError as error:
                     if not self.skips or isinstance(error, NotFinite):
                         raise
                     found.failures |= dict.fromkeys(map(name_of, rows), str(error))
+                else:
+                    behind.add(self.keep, found, key, rows, masks, masks.cost)
                 bar.update()
         return found
+
+    def _behind(self) -> WorkBehind:
+        return WorkBehind(BEHIND if self.job.segmenter.threads else 0)
 
     def _asked(self, video: str, rows: list[Any], label_maps: bool) -> tuple[Any, ...]:
         """Return the sentences, the annotations' sizes, the labels' order, and the frames."""
@@ -122,23 +137,25 @@ class _Step:
     def _reads_windows(self) -> bool:
         return self.job.has_network and self.store.index["protocol"] == "a2d"
 
-    def _video(self, video: str, rows: list[Any], label_maps: bool) -> KeptPart:
+    def _video(
+        self, video: StoredVideo, rows: list[Any], key: Any, behind: WorkBehind
+    ) -> VideoMasks:
+        """Return a video's masks, which are complete for the next job `behind`."""
         from losh.inference.shorter_chunks import within_memory
 
-        key = sentences, sizes, order, *_ = self._asked(video, rows, label_maps)
         if self._reads_windows:
-            return self.keep(key, rows, masks := self._by_windows(pd.DataFrame(rows)), masks.cost)
-        stored = StoredVideo(self.store, video)
-        track = partial(_track, stored, sentences, dict(sizes), order)
-        masks, chunk = within_memory(track, self.job.segmenter.tracker, stored.count)
+            return self._by_windows(pd.DataFrame(rows))
+        sentences, sizes, order, *_ = key
+        track = partial(track_video, video, sentences, dict(sizes), order, behind)
+        masks, chunk = within_memory(track, self.job.segmenter.tracker, video.count)
         if chunk:
             print(
-                f"note: memory ran out for {video}, so its {stored.count} frames are read {chunk} "
-                "at a time. That can change its scores; evaluate.chunk sets one length for all "
-                "videos"
+                f"note: memory ran out for {video.name}, so its {video.count} frames are read "
+                f"{chunk} at a time. That can change its scores; evaluate.chunk sets one length "
+                "for all videos"
             )
         masks.cost = Cost(chunk)
-        return self.keep(key, rows, masks, masks.cost)
+        return masks
 
     def _by_windows(self, expressions: pd.DataFrame) -> VideoMasks:
         samples = build_samples(self.store, expressions, train=False)[0]
@@ -168,16 +185,29 @@ class _Step:
         found.parts += filter(None, parts)
         count = sum(len(batch) for batch, part in zip(batches, parts, strict=True) if not part)
         first, step = wanted.share.start or 0, wanted.share.step or 1
+        batch_of = {sample: batch for batch in batches for sample in batch}
+        waiting = dict[Sample, SampleMasks]()
+
+        def keep(batch: list[Sample], cost: Cost) -> None:
+            masks = [replace(waiting.pop(one), cost=cost) for one in batch]
+            self.keep(found, key(batch), batch, masks, cost)
+            bar.update(len(batch))
+
+        def encode(sample: Sample, one: SamplePrediction, cost: Cost) -> None:
+            waiting[sample] = sample_masks(one)
+            if all(other in waiting for other in batch_of[sample]):
+                keep(batch_of[sample], cost)
+
         with self._progress("sample", count * shows_progress) as bar:
-            for is_missing, consecutive in groupby(range(len(batches)), lambda i: not parts[i]):
-                run = [*consecutive]
+            runs = groupby(range(len(batches)), lambda i: not parts[i])
+            for run in [[*consecutive] for is_missing, consecutive in runs if is_missing]:
                 share = slice(first + step * run[0], first + step * (run[-1] + 1), step)
-                predicted = self._predict(
-                    replace(wanted, share=share), batches[run[0] : run[-1] + 1]
-                )
-                for batch, masks in predicted if is_missing else ():
-                    found.parts.append(self.keep(key(batch), batch, masks, masks[0].cost))
-                    bar.update(len(batch))
+                with self._behind() as behind:
+                    for pair in self.job.segmenter.annotated_frames(replace(wanted, share=share)):
+                        behind.add(encode, *pair, Cost(min(wanted.halved, default=None)))
+                for i in run:  # of a batch with skipped samples, the others
+                    if rest := [one for one in batches[i] if one in waiting]:
+                        keep(rest, Cost(min(wanted.halved, default=None)))
         for sample in {one for batch in batches for one in batch} if wanted.skipped else ():
             if lines := [x for x in wanted.skipped or () if x.startswith(f"{sample.sample_id}: ")]:
                 found.failures[name_of(sample)] = lines[0]
@@ -203,25 +233,6 @@ class _Step:
             numbers = write_item(item, [[number[one] for one in batch] for batch in batches])
         return [[wanted.samples[i] for i in batch] for batch in numbers[wanted.share]]
 
-    def _predict(
-        self, wanted: SampleSet, batches: list[list[Sample]]
-    ) -> Iterator[tuple[list[Sample], list[SampleMasks]]]:
-        """Yield each batch with its masks; of one with skipped samples, the others."""
-        batch_of = {sample: batch for batch in batches for sample in batch}
-        model, waiting = self.job.segmenter, dict[Sample, SampleMasks]()
-
-        def finished(batch: list[Sample]) -> tuple[list[Sample], list[SampleMasks]]:
-            cost = Cost(min(wanted.halved, default=None))
-            return batch, [replace(waiting.pop(one), cost=cost) for one in batch]
-
-        for sample, one in model.annotated_frames(wanted):
-            waiting[sample] = _sample_masks(one)
-            if all(other in waiting for other in batch_of[sample]):
-                yield finished(batch_of[sample])
-        for batch in batches:
-            if rest := [one for one in batch if one in waiting]:
-                yield finished(rest)
-
     def find(self, key: Any, asked: list[Any]) -> KeptPart | None:
         """Return kept masks. Without features or candidates, those made from exact ones will do."""
         now = [self.outputs.digest(one.video) for one in asked]
@@ -232,12 +243,12 @@ class _Step:
         part = self.kept.read(key, Any, fits)
         return self._entry(key, asked, part.values["made_from"]) if part else None
 
-    def keep(self, key: Any, asked: list[Any], masks: Any, cost: Cost) -> KeptPart:
-        """Write the masks of these rows or samples."""
+    def keep(self, found: Predicted, key: Any, asked: list[Any], masks: Any, cost: Cost) -> None:
+        """Write the masks of these rows or samples, and add their file to `found`."""
         made_from = [self.outputs.digest(one.video) for one in asked]
         values = {"masks": masks, "made_from": made_from, "is_exact": self.outputs.are_exact}
         self.kept.write(key, Part(values, is_lowered=bool(cost.lowered_to)))
-        return self._entry(key, asked, made_from)
+        found.parts.append(self._entry(key, asked, made_from))
 
     def _entry(self, key: Any, asked: list[Any], made_from: list[str]) -> KeptPart:
         return KeptPart(self.kept.item(key).name, [*map(name_of, asked)], sorted({*made_from}))
@@ -248,64 +259,3 @@ class _Step:
             not (total and self.process.is_main),
         )
         return Progress(desc=title, total=total, unit=unit, disable=is_hidden)
-
-
-def _sample_masks(found: SamplePrediction) -> SampleMasks:
-    masks = [*map(encode_mask, found.masks)]
-    return SampleMasks(masks, found.scores.tolist(), found.best, _streams(found.streams))
-
-
-def _track(
-    video: StoredVideo,
-    sentences: list[tuple[str, str]],
-    sizes: dict[int, Size],
-    order: list[int],
-    tracker: Tracker,
-) -> VideoMasks:
-    """Mask every frame of a video.
-
-    Args:
-        sizes: of the annotations, by frame.
-        order: the sentences' indices in the order of their labels; empty: no label maps.
-    """
-    row, frames, labels = video.store.videos[video.name], {}, {}
-    shown = [*sizes][len(sizes) // 2] if sizes else None
-    with closing(tracker.start(video, sentences)) as tracked:
-        for t, (_, found) in zip(video.indices, tracked, strict=False):
-            size = sizes.get(t, (row["height"], row["width"]))
-            frames[t] = [_frame_mask(one, size, with_streams=t == shown) for one in found]
-            if order and t in sizes:
-                probabilities = np.stack([found[i].probability(size) for i in order])
-                labels[t] = encode_labels(label_map(probabilities))
-    return VideoMasks(frames, labels if order else None, len(order))
-
-
-def label_map(probabilities: np.ndarray) -> np.ndarray:
-    """Put all objects into one label map.
-
-    As published, probabilities under 0.5 are no object's, and each pixel takes the largest.
-
-    Args:
-        probabilities: float `[P, H, W]`, of P objects, in the order of their labels.
-
-    Returns:
-        uint8 `[H, W]`: 0 background, p + 1 for object p; of equal probabilities the first object's.
-    """
-    labels = (probabilities.argmax(axis=0) + 1).astype(np.uint8)
-    labels[probabilities.max(axis=0) < 0.5] = 0
-    return labels
-
-
-def _frame_mask(found: TrackedObject, size: Size, with_streams: bool = False) -> FrameMask:
-    """Encode a tracked object at a size."""
-    mask = FrameMask(encode_mask(found.mask(size)), float(found.score), refusal=refusal_of(found))
-    if with_streams:
-        mask.streams = _streams(found.stream_masks(size))
-    if isinstance(found, CandidateObject):
-        mask.objects, mask.outlines = found.objects(size), found.first_outlines(size)
-        mask.is_start = found.is_start
-    return mask
-
-
-def _streams(masks: Sequence[np.ndarray] | np.ndarray) -> list[Rle]:
-    return [*map(encode_mask, masks)] if len(masks) > 1 else []

@@ -17,12 +17,13 @@ from torch import Tensor
 
 from losh.core.media.resizing import InputSize
 from losh.core.runtime.compute import Compute
+from losh.core.runtime.machine import loader_workers
 from losh.data.clips.batches import Batch, load_batches, make_batch
 from losh.data.clips.dataset import ClipDataset, LoadedClip, readable
 from losh.data.clips.samples import Sample, group_samples
 from losh.errors import UserError, is_out_of_memory
 from losh.inference.cached_features import open_features
-from losh.inference.finite import require_finite
+from losh.inference.finite import extremes, require_finite
 from losh.inference.text_cache import TextCache
 from losh.networks.losh.contract import MaskRule
 from losh.networks.losh.losh import LoSh
@@ -31,7 +32,9 @@ from losh.networks.losh.structures import (
     FrameSizes,
     LayerPred,
     LoShOutput,
+    Past,
     VideoFeats,
+    copy_to,
 )
 
 Rule = Literal["long", "product", "intersection", "mean"]
@@ -44,7 +47,7 @@ class Prediction:
     """What the last decoder layer predicts for one expression."""
 
     scores: Tensor
-    """[K, N]: the probability that a query is the referred object, the streams joined."""
+    """[K, N] on the host: the probability that a query is the referred object, streams joined."""
     logits: list[Tensor]
     """One per stream that the rule reads: final mask logits [K, N, h, w], or [K, 1, h, w] of one
     chosen query."""
@@ -79,6 +82,11 @@ class Predictor:
     """A batch holds one video's samples, and each sentence is encoded alone. Neither padding nor
     rounding then depends on other videos."""
 
+    @property
+    def threads(self) -> int:
+        """How many decode frames beside a GPU; 0 on a CPU, whose cores the network takes."""
+        return 0 if self.compute.device.type == "cpu" else loader_workers(self.compute.device)
+
     @torch.no_grad()
     def run(
         self,
@@ -86,7 +94,7 @@ class Predictor:
         long: list[str],
         short: list[str],
         video: VideoFeats | None = None,
-        past: dict[int, dict] | None = None,
+        past: Past | None = None,
     ) -> LoShOutput:
         """Run one forward pass in evaluation mode; `video` and `past` as in `LoSh.forward`."""
         self.model.eval()
@@ -105,15 +113,15 @@ class Predictor:
         self,
         output: LoShOutput,
         best_only: bool = False,
-        query: int | None = None,
+        chosen: Sequence[int] = (),
         mixed: bool = False,
     ) -> list[Prediction]:
         """Return one prediction for each of the E expressions, from the last decoder layer.
 
         Args:
             best_only: refine the best query alone, which needs N times less memory and time.
-            query: refine this one alone.
-            mixed: refine in mixed precision, as whole videos need: SgMg's refiner is a network.
+            chosen: refine only this query of each expression.
+            mixed: refine in mixed precision, as whole videos need: a refiner may be a network.
 
         Raises:
             NotFinite: of scores or logits. Every mask of a trained network comes through here.
@@ -121,8 +129,8 @@ class Predictor:
         scores = self.scores(output)
         device = scores.device
         queries = torch.arange(scores.shape[2], device=device).repeat(len(scores), 1)  # [E, N]
-        if query is not None:
-            queries = queries[:, query : query + 1]
+        if chosen:
+            queries = copy_to(torch.tensor(chosen)[:, None], device)
         elif best_only:
             queries = scores.mean(1).argmax(1, keepdim=True)
         rows = torch.arange(len(scores), device=device).repeat_interleave(queries.shape[1])
@@ -136,7 +144,9 @@ class Predictor:
             ]
         # A sigmoid hides an infinite score. The lowest may be -inf, for a query that is ruled out.
         highest = [layer.scores.amax((2, 3)) for layer in self._last_layers(output)]
-        require_finite([scores, *highest, *logits], self.model, self.compute.dtype)
+        fetched = torch.cat([scores.flatten(), *extremes([*highest, *logits])]).cpu()  # one wait
+        require_finite([fetched], self.model, self.compute.dtype)
+        scores = fetched[: scores.numel()].view(scores.shape)
         return [Prediction(scores[e], [x[e] for x in logits]) for e in range(len(scores))]
 
     def batches(self, samples: list[Sample]) -> list[list[Sample]]:
@@ -237,21 +247,25 @@ class Predictor:
 
     def joint_masks(self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str) -> np.ndarray:
         """Turn the streams' logits [P, h, w] into joint masks: bool [P, H, W]."""
-        rule, joint = self._joint(logits, sizes, protocol)
-        return rule.masks(joint, sizes, self.threshold).cpu().numpy()
+        return self.cut(logits, sizes, protocol).cpu().numpy()
+
+    def cut(self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str) -> Tensor:
+        """Return `joint_masks` on the device."""
+        rule, joint = self.joint(logits, sizes, protocol)
+        return rule.masks(joint, sizes, self.threshold)
 
     def joint_probabilities(
         self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str
     ) -> np.ndarray:
         """Turn the streams' logits [P, h, w] into joint probabilities: float32 [P, H, W]."""
-        rule, joint = self._joint(logits, sizes, protocol)
+        rule, joint = self.joint(logits, sizes, protocol)
         return rule.at_original(joint, sizes).cpu().numpy()
 
     def stream_masks(
         self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str
     ) -> np.ndarray:
         """Return the mask that each stream gives alone, from logits [1, h, w] each: [S, H, W]."""
-        return np.concatenate([self.joint_masks([x], sizes, protocol) for x in logits])
+        return self.joint_masks([torch.cat([*logits])], sizes, protocol)
 
     def _last_layers(self, output: LoShOutput) -> list[LayerPred]:
         """Return the last decoder layer of each stream that the rule reads, the long one first."""
@@ -259,7 +273,7 @@ class Predictor:
             return [output.long[-1]]
         return [output.long[-1], output.short[-1]]
 
-    def _joint(
+    def joint(
         self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str
     ) -> tuple[MaskRule, Tensor]:
         """Return the base pipeline's mask rule and the joined probabilities, [P, h, w]."""

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import numpy as np
 
 from losh.core.media.masks import encode_mask
+from losh.core.media.packed_masks import Masks
 from losh.core.media.stores import Annotation, FrameStore
 from losh.core.media.videos import Size, StoredVideo
 from losh.core.runtime.hashes import fingerprint
@@ -26,11 +27,11 @@ class SamplePrediction:
 
     scores: np.ndarray
     """float64 `[N]`, of all queries."""
-    masks: np.ndarray
+    masks: Masks
     """bool `[N, H, W]`."""
     best: int
     """Index of the query whose mask is scored."""
-    streams: np.ndarray
+    streams: Masks
     """bool `[S, H, W]`: the best query's mask by each stream alone."""
 
 
@@ -100,7 +101,10 @@ class Segmenter:
         tracker: masks whole videos.
         description: one line about the weights.
         reads_short: whether the short expression affects the masks.
+        threads: that may read frames and write masks while the model works.
     """
+
+    threads = 0
 
     def __init__(self, tracker: Tracker, description: str = "", reads_short: bool = True) -> None:
         self.tracker, self.description, self.reads_short = tracker, description, reads_short
@@ -109,6 +113,10 @@ class Segmenter:
     def network(self) -> Network | None:
         """The trained network that finds the objects; None for a zero-shot model."""
         return None
+
+    def load(self, video: StoredVideo) -> StoredVideo:
+        """Make a video ready for the tracker; another thread calls this, if there are `threads`."""
+        return video
 
     def batches(self, wanted: SampleSet) -> list[list[Sample]]:
         """Return the samples that `annotated_frames` predicts together, of this process."""

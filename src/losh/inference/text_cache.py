@@ -39,6 +39,7 @@ class TextCache:
         self._by_batch = frozen and isinstance(encoder, OwnTextEncoder)
         self.frozen = frozen and not self._by_batch
         self.features: dict[str, SentenceFeatures] = {}
+        self._latest: TextCache | None = None
 
     def add(self, sentences: Iterable[str], alone: bool = False) -> None:
         """Encode the sentences that have no features yet; `alone`, none rounds as others decide."""
@@ -48,6 +49,19 @@ class TextCache:
             with torch.autocast(self.device.type, enabled=False):
                 features = self.encoder.features(new, self.device, 1 if alone else 64)
             self.features |= dict(zip(new, features, strict=True))
+
+    def of_video(self, sentences: Iterable[str]) -> TextCache:
+        """Return a cache with a video's sentences, whose rounding depends on no other video.
+
+        A CPU encodes each once, alone. A GPU takes them as one batch, and so all anew.
+        """
+        wanted, is_alone = {*map(self.as_read, sentences)}, self.device.type == "cpu"
+        if not self.frozen:
+            return self
+        if not is_alone and not (self._latest and self._latest.features.keys() == wanted):
+            self._latest = TextCache(self.encoder, self.device, fold=self.fold)
+        (cache := self._latest or self).add(wanted, is_alone)
+        return cache
 
     def inputs(self, sentences: list[str]) -> TextFeats | TextIds:
         """Return features [B, S, D] or tokens [B, S] of a batch, on the device."""

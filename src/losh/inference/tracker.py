@@ -8,57 +8,34 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import lru_cache, partial
-from itertools import accumulate, islice
+from itertools import accumulate, chain, islice
 from typing import Self, cast
 
 import numpy as np
 import torch
 from torch import Tensor
 
+from losh.core.media.resized_frames import resized_frames
 from losh.core.media.videos import Picture, Size, StoredVideo, Video
 from losh.core.media.windows import chunks
-from losh.core.runtime.prefetch import read_ahead
 from losh.core.runtime.progress import Progress
 from losh.data.clips.batches import pad_frames
-from losh.errors import UserError
+from losh.errors import UserError, is_out_of_memory
 from losh.inference.first_pass import KeptPredictions
 from losh.inference.interface import TrackedObject
+from losh.inference.predicted_object import objects_of
 from losh.inference.predictor import Prediction, Predictor, best_query
-from losh.networks.losh.structures import Clips, FrameSizes, VideoFeats, size_of
+from losh.networks.losh.structures import Clips, Past, VideoFeats, copy_to, size_of
 from losh.networks.pretrained.frozen.store import FeatureStore
 
 AHEAD = 8
-"""Frames that are decoded while the network works."""
-
-
-@dataclass(frozen=True)
-class PredictedObject:
-    """A `TrackedObject` of LoSh."""
-
-    score: float
-    logits: list[Tensor]
-    """Per stream [1, h, w]."""
-    predictor: Predictor
-    protocol: str
-    padded: Size
-    """Size of the network's input."""
-    clip: Size
-    """Size of the video in that input, without padding."""
-
-    def mask(self, size: Size) -> np.ndarray:
-        """See TrackedObject."""
-        return self.predictor.joint_masks(self.logits, *self._target(size))[0]
-
-    def probability(self, size: Size) -> np.ndarray:
-        """See TrackedObject."""
-        return self.predictor.joint_probabilities(self.logits, *self._target(size))[0]
-
-    def stream_masks(self, size: Size) -> np.ndarray:
-        """See TrackedObject."""
-        return self.predictor.stream_masks(self.logits, *self._target(size))
-
-    def _target(self, size: Size) -> tuple[FrameSizes, str]:
-        return FrameSizes(self.padded, self.clip, size), self.protocol
+"""Frames that are decoded while a CPU works; for a GPU, a chunk."""
+_PIXEL_BYTES = 2
+"""A stream's intermediate results for one pixel of the input, per channel of `d_model`; roughly."""
+Pair = tuple[str, str]
+"""A long and a short expression."""
+Choose = Callable[[Pair, Tensor], int]
+"""Picks a sentence's query by its scores in a chunk, [K, N] on the host."""
 
 
 @dataclass(frozen=True)
@@ -95,91 +72,122 @@ class WholeVideoTracker:
         return (replace(self, chunk=half), half) if longest > 1 else None
 
     def start[F: Picture](
-        self, video: Video[F], sentences: Sequence[tuple[str, str]]
+        self, video: Video[F], sentences: Sequence[Pair]
     ) -> Generator[tuple[F, Sequence[TrackedObject]]]:
         """See Tracker. The visual encoder runs once per chunk and pass, for all sentences."""
-        lengths = [len(piece) for piece in chunks(video.count, self.chunk or video.count)]
+        predictor, base, lengths = self.predictor, self.predictor.model.base, self._lengths(video)
         pairs = list(dict.fromkeys((long, short) for long, short in sentences))
-        queries: Sequence[int | None] = [None] * len(pairs)
+        queries = dict.fromkeys(pairs, 0) if base.chunk else {}
         padded: Size | None = None
-        inside, device = self.predictor.input_size.size_of(*video.size), self.predictor.texts.device
-        with closing(KeptPredictions()) as kept:
-            if len(lengths) > 1 and self.predictor.model.base.stable_queries:
-                queries, padded = self._choose(video, lengths, pairs, kept)
+        inside, compute = predictor.input_size.size_of(*video.size), predictor.compute
+        pasts = dict[Pair, Past]() if base.chunk else None
+        with compute.switches():
+            texts = predictor.texts.of_video(chain(*pairs))
+        tracker = replace(self, predictor=replace(predictor, texts=texts))
+        with closing(KeptPredictions(compute.budget * (compute.device.type != "cpu"))) as kept:
+            if len(lengths) > 1 and base.stable_queries and not base.chunk:
+                queries, padded = tracker._choose(video, lengths, pairs, kept)
             for number, (frames, encoded) in enumerate(self._chunks(video, lengths)):
                 padded = padded or size_of(encoded()[0].frames.shape[-2:])
-                common, tracks = (self.predictor, self.protocol, padded, inside), {}
-                for pair, query in zip(pairs, queries, strict=True):
-                    if found := kept.get((number, pair, query), device):
-                        tracks[pair] = found.scores[:, query].tolist(), found
-                    else:
-                        tracks[pair] = self._predict(*encoded(), pair, query)
-                ordered = [tracks[long, short] for long, short in sentences]
-                for k, frame in enumerate(frames):
-                    yield (
-                        frame,
-                        [
-                            PredictedObject(scores[k], [x[k] for x in found.logits], *common)
-                            for scores, found in ordered
-                        ],
-                    )
+                known = ((x, kept.get((number, x, queries.get(x)), compute.device)) for x in pairs)
+                found = {pair: (one, queries[pair]) for pair, one in known if one}
+                if missing := [pair for pair in pairs if pair not in found]:
+                    found |= tracker.predict(*encoded(), missing, queries, pasts)
+                del encoded  # the features are not needed beside the masks
+                ordered = [found[long, short] for long, short in sentences]
+                objects = objects_of(ordered, predictor, self.protocol, padded, inside)
+                yield from zip(frames, objects or [[] for _ in frames], strict=True)
 
-    def _choose[F: Picture](
-        self,
-        video: Video[F],
-        lengths: list[int],
-        sentences: Sequence[tuple[str, str]],
-        kept: KeptPredictions,
-    ) -> tuple[list[int], Size]:
+    def _lengths(self, video: Video) -> list[int]:
+        return [len(piece) for piece in chunks(video.count, self.chunk or video.count)]
+
+    def _choose(
+        self, video: Video, lengths: list[int], pairs: list[Pair], kept: KeptPredictions
+    ) -> tuple[dict[Pair, int], Size]:
         """Run the first pass, and fill `kept` by chunk, sentence and query.
 
         Returns:
             Each sentence's query with the highest mean score, and the size of the network's input.
         """
-        scores: list[list[Tensor]] = [[] for _ in sentences]
+        scores: dict[Pair, list[Tensor]] = {pair: [] for pair in pairs}
+
+        def best_so_far(pair: Pair, latest: Tensor) -> int:
+            return best_query(torch.cat([*scores[pair], latest]))
+
         parts = self._chunks(video, lengths)
         bar = Progress(parts, "find objects", len(lengths), unit="chunk", leave=False)
         for number, (_, encoded) in enumerate(bar):
-            clips, features = encoded()
-            for collected, (long, short) in zip(scores, sentences, strict=True):
-                output = self.predictor.run(clips, [long], [short], features)
-                collected.append(self.predictor.scores(output)[0].float().cpu())
-                query = best_query(torch.cat(collected))
-                (found,) = self.predictor.predictions(output, query=query, mixed=True)
-                kept.add((number, (long, short), query), found)
-                del output, found  # not beside the next sentence's
-        queries = [best_query(torch.cat(collected)) for collected in scores]
-        return queries, size_of(clips.frames.shape[-2:])
+            padded = size_of(encoded()[0].frames.shape[-2:])
+            for pair, (found, query) in self.predict(*encoded(), pairs, best_so_far).items():
+                scores[pair].append(found.scores)
+                kept.add((number, pair, query), found)
+        return {pair: best_query(torch.cat(some)) for pair, some in scores.items()}, padded
 
-    def _predict(
-        self, clips: Clips, features: VideoFeats, pair: tuple[str, str], query: int | None
-    ) -> tuple[list[float], Prediction]:
-        """Return one query's scores in a chunk, and the prediction with its masks.
+    def predict(
+        self,
+        clips: Clips,
+        features: VideoFeats,
+        pairs: Sequence[Pair],
+        queries: dict[Pair, int] | Choose,
+        pasts: dict[Pair, Past] | None = None,
+    ) -> dict[Pair, tuple[Prediction, int]]:
+        """Return each sentence's prediction for one query of a chunk, and that query.
+
+        The sentences run in batches that fit into the budget, or else one by one.
 
         Args:
-            query: None: the best one of this chunk.
+            queries: empty: the best ones of this chunk.
+            pasts: the memory of each batch, under its first sentence; it is added to.
         """
-        output = self.predictor.run(clips, [pair[0]], [pair[1]], features)
-        (found,) = self.predictor.predictions(output, best_only=True, query=query, mixed=True)
-        return found.scores[:, found.best if query is None else query].tolist(), found
+        model, found = self.predictor.model, dict[Pair, tuple[Prediction, int]]()
+        # A base with a memory must get the same batches in a video's last, shorter chunk.
+        pixels = (model.base.chunk or clips.pad.shape[1]) * clips.pad[0, 0].numel()
+        each = _PIXEL_BYTES * model.base.d_model * pixels
+        fitting = self.predictor.compute.budget // (each << model.reads_short(self.predictor.rule))
+        size = max(1, fitting) if model.base.batches_sentences else 1
+        while batch := [pair for pair in pairs if pair not in found][:size]:
+            past = None if pasts is None else pasts.setdefault(batch[0], Past({}, {}))
+            try:
+                found |= self._batch(clips, features, batch, queries, past)
+            except (RuntimeError, MemoryError) as error:
+                if len(batch) == 1 or past or not is_out_of_memory(error):
+                    raise
+                size = 1
+        return found
+
+    def _batch(
+        self,
+        clips: Clips,
+        features: VideoFeats,
+        pairs: list[Pair],
+        queries: dict[Pair, int] | Choose,
+        past: Past | None,
+    ) -> dict[Pair, tuple[Prediction, int]]:
+        if len(pairs) > 1:
+            clips = replace(clips, rows=clips.annotated.new_zeros(len(pairs)))
+        long, short = ([pair[stream] for pair in pairs] for stream in (0, 1))
+        output = self.predictor.run(clips, long, short, features, past)
+        if callable(queries):
+            chosen = [*map(queries, pairs, self.predictor.scores(output).cpu(), strict=True)]
+        else:
+            chosen = [queries[pair] for pair in pairs if queries]
+        found = self.predictor.predictions(output, True, chosen, mixed=True)
+        results = zip(found, chosen or [one.best for one in found], strict=True)
+        return dict(zip(pairs, results, strict=True))
 
     def _chunks[F: Picture](
         self, video: Video[F], lengths: list[int]
     ) -> Iterator[tuple[list[F], Callable[[], tuple[Clips, VideoFeats]]]]:
-        """Yield each chunk's frames, and a function that makes its input and features once.
-
-        Frames are decoded meanwhile.
-        """
+        """Yield each chunk's frames, and a function that makes its input and features once."""
 
         def encode(images: Sequence[np.ndarray], span: slice) -> tuple[Clips, VideoFeats]:
             store, stored = self.cache_of(video), cast(StoredVideo, video)
             cached = store.window(stored.name, stored.indices[span]) if store else ()
             return self._encode(np.stack(images), cached)
 
-        input_size = self.predictor.input_size
-        size = input_size.size_of(*video.size)
-        resized = ((frame, input_size.resize(frame.image, size)) for frame in video.frames())
-        with closing(read_ahead(resized, AHEAD)) as ready:
+        size, threads = self.predictor.input_size, self.predictor.threads
+        ahead = max(AHEAD, *lengths) if threads else AHEAD
+        with closing(resized_frames(video, size, ahead, threads)) as ready:
             for length, end in zip(lengths, accumulate(lengths), strict=True):
                 part = list(islice(ready, length))
                 if len(part) < length:
@@ -195,5 +203,5 @@ class WholeVideoTracker:
         clips = Clips(pixels, pad, torch.arange(len(images), device=device)[None])
         model.eval()
         with self.predictor.compute.running():
-            features = tuple(x[None].to(device) for x in cached)
+            features = tuple(copy_to(x[None], device) for x in cached)
             return clips, model.base.encode_video(clips.frames, clips.pad, features)

@@ -15,6 +15,7 @@ from typer.testing import CliRunner
 import losh
 from losh.core.media.stores import FrameStore
 from losh.core.params import ZeroShotParams
+from losh.evaluate.evaluation import evaluate
 from losh.inference.job import Job, ModelFile
 from losh.networks.pretrained.computing import compute_of
 from losh.video_tool.commands.app import app
@@ -24,17 +25,19 @@ FRAMES = np.zeros((2, 48, 64, 3), np.uint8)
 
 @pytest.fixture
 def switches():
-    """Collect TF32 in products and in convolutions, and cuDNN's attention, in every layer."""
+    """Collect TF32 in products and in convolutions, and cuDNN's attention, in the GPU's layers."""
     seen, backends = set(), torch.backends
 
-    def note(*_):
+    def now():
         cuda = backends.cuda
-        seen.add((cuda.matmul.allow_tf32, backends.cudnn.allow_tf32, cuda.cudnn_sdp_enabled()))
+        return cuda.matmul.allow_tf32, backends.cudnn.allow_tf32, cuda.cudnn_sdp_enabled()
+
+    def note(layer, _):
+        if any(x.is_cuda for x in layer.parameters(recurse=False)):  # a file is tried on the CPU
+            seen.add(now())
 
     yield seen, lambda: torch.nn.modules.module.register_module_forward_pre_hook(note)
-    seen.clear()
-    note()
-    assert seen == {(False, True, True)}, "PyTorch's own are back"
+    assert now() == (False, True, True), "PyTorch's own are back"
 
 
 @pytest.mark.integration

@@ -6,7 +6,7 @@ import pytest
 import torch
 
 from losh.core.media.videos import StoredFrame
-from losh.inference.tracker import PredictedObject
+from losh.inference.predicted_object import PredictedObject
 from losh.video_tool.trained_head.instances import (
     guided_filter,
     hysteresis,

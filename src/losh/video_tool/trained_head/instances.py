@@ -12,7 +12,7 @@ from scipy.special import logit
 
 from losh.core.media.resizing import warp
 from losh.core.media.videos import Picture
-from losh.inference.tracker import PredictedObject
+from losh.inference.predicted_object import PredictedObject
 from losh.video_tool.tracking.image_operations import dis_flow
 
 MOMENTUM = 0.6

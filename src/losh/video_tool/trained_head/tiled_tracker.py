@@ -10,8 +10,9 @@ from torch import Tensor
 from losh.core.media.tiles import Tiling
 from losh.core.media.videos import Picture, Video
 from losh.inference.interface import TrackedObject
+from losh.inference.predicted_object import PredictedObject
 from losh.inference.predictor import Prediction
-from losh.inference.tracker import PredictedObject, WholeVideoTracker
+from losh.inference.tracker import WholeVideoTracker
 from losh.networks.pretrained.frozen.store import FeatureStore
 
 TILES = 4
@@ -42,6 +43,7 @@ class TiledTracker(WholeVideoTracker):
         if not self.tile_scale:
             yield from super().start(video, sentences)
             return
+        sentences = [(long, short) for long, short in sentences]
         usual, cache = self.predictor.input_size, self.cache_of(video)
         tiling, stored = Tiling.of(video.size, usual, self.tile_scale), cast(Any, video)
         common = self.predictor, self.protocol, tiling.size, tiling.size
@@ -53,8 +55,11 @@ class TiledTracker(WholeVideoTracker):
             found: list[list[tuple[list[float], Prediction]]] = [[] for _ in sentences]
             for some in (slice(start, start + TILES) for start in range(0, len(tiling), TILES)):
                 clips, features = self._encode(tiles[some], tuple(x[some] for x in cached))
-                for parts, pair in zip(found, sentences, strict=True):
-                    parts.append(self._predict(clips, features, pair, None))
+                predicted = self.predict(clips, features, sentences, {})
+                for parts, (one, query) in zip(
+                    found, (predicted[x] for x in sentences), strict=True
+                ):
+                    parts.append((one.scores[:, query].tolist(), one))
             stride, objects = clips.frames.shape[-1] // found[0][0][1].logits[0].shape[-1], []
             for parts in found:
                 streams = zip(*(one.logits for _, one in parts), strict=True)
