@@ -11,7 +11,8 @@ from fixtures.tiny_training import BASES, ROOT, tiny_params, tiny_raw
 from torch._subclasses import FakeTensorMode
 
 import losh
-from losh.networks.backbones.video_swin import WindowAttention, bias_index
+from losh.networks.backbones.video_swin import WindowAttention
+from losh.networks.backbones.windows import grouped_windows
 
 PAGE = (ROOT / "docs/reference/python.md").read_text("utf-8")
 _, EXPORT, ATTENTION = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
@@ -23,7 +24,7 @@ def project(base, **changes):
     values = tiny_raw({"tiny": {"kind": "a2d_sentences"}}, **changes)
     Path("params.yaml").write_text(json.dumps(values))
     losh.save_network(losh.build_network(losh.load_params()), "data/model/model.safetensors")
-    bias_index.cache_clear()  # as in a new process
+    grouped_windows.kept.cache_clear()  # as in a new process
 
 
 @pytest.fixture(autouse=True)
@@ -51,15 +52,15 @@ def test_a_network_just_loaded_exports_and_predicts_afterwards(base):
 @pytest.mark.parametrize("way", ["fake", "jit"])
 def test_no_tracer_leaves_anything_in_the_cache(way):
     layer, x = WindowAttention(4, 2, (2, 2, 2), (1, 1, 1)), torch.randn(1, 3, 3, 3, 4)
-    bias_index.cache_clear()
+    grouped_windows.kept.cache_clear()
     if way == "fake":
         with FakeTensorMode(allow_non_fake_inputs=True):
             layer(x)
     else:
         with suppress(Exception):  # the manual does not promise it
             torch.jit.trace(layer, x, check_trace=False)
-    assert not bias_index.cache_info().currsize
-    assert type(layer(x)) is torch.Tensor and bias_index.cache_info().currsize
+    assert not grouped_windows.kept.cache_info().currsize
+    assert type(layer(x)) is torch.Tensor and grouped_windows.kept.cache_info().currsize
 
 
 @pytest.mark.parametrize(
@@ -82,9 +83,8 @@ def test_the_attention_maps_give_the_layers_output(base, levels):
 
 
 @pytest.mark.integration
-@pytest.mark.filterwarnings("ignore")  # of torch's tracer, at each function that it cannot follow
 @pytest.mark.parametrize("base", BASES)
-def test_a_compiled_network_gives_the_masks_and_gradients_of_the_plain_one(base):
+def test_a_network_compiles_as_one_graph_and_gives_the_masks_and_gradients_of_the_plain_one(base):
     params = tiny_params(model__base=base, model__cross_attention_start="aligned")
     network = losh.build_network(params).eval()
     assert any(isinstance(module, WindowAttention) for module in network.modules())
@@ -92,9 +92,9 @@ def test_a_compiled_network_gives_the_masks_and_gradients_of_the_plain_one(base)
     frames = torch.randint(256, (4, 48, 64, 3), dtype=torch.uint8)
     inputs = make.collate([make(frames, "a star is going up", frames[..., 0] > 9, short="a star")])
     torch.compiler.reset()
-    bias_index.cache_clear()
+    grouped_windows.kept.cache_clear()
     found = []
-    for module in (torch.compile(network, backend="eager"), network):
+    for module in (torch.compile(network, backend="eager", fullgraph=True), network):
         network.zero_grad()
         (masks := module(*inputs[:3]).long[-1].masks).square().mean().backward()
         found.append((masks, {k: x.grad for k, x in network.named_parameters()}))

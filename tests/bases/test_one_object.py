@@ -7,6 +7,7 @@ import pytest
 import torch
 from fixtures.small_models import (
     consistency_params,
+    costs_of,
     loss_params,
     match,
     random_targets,
@@ -134,10 +135,9 @@ def test_the_streams_meet_only_where_the_object_is_visible(
     outside = 1 - intersection_coefficient(long, short, "soft")
     expected = outside[list(visible)].sum() / max(sum(visible), 1)
     torch.testing.assert_close(loss, expected)
-    asked = criterion.prepare([target], size)
     streams = [output.long[-1], output.short[-1]]
     apart = Criterion(network.base, loss_params(intersection=0.0), consistency_params())
-    costs = [c.joint_costs(output, asked, -1)[0][:, 0] for c in (criterion, apart)]
+    costs = [costs_of(c, output, [target])[0][:, 0] for c in (criterion, apart)]
     each = intersection_coefficient(*(resized(s.masks[0], grid) for s in streams), "soft")  # [K, N]
     mean = each[list(visible)].sum(0) / max(sum(visible), 1)
     torch.testing.assert_close(costs[1] - costs[0], 0.8 * mean, atol=1e-5, rtol=1e-5)

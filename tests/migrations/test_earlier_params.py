@@ -40,7 +40,7 @@ def test_params_load_with_their_values_and_one_note(release, capsys):
         params = load_params(release / PARAMS)
     assert capsys.readouterr().err.count("note:") == (release in RELEASES[:2])
     old, new = flat(read_yaml(release / PARAMS)), flat(params.by_section())
-    for key in old.keys() - {"train.compile", "train.pseudo_clips"}:
+    for key in old.keys() - {"train.pseudo_clips"}:
         if old[key] is not None:
             assert new[key if key in new else f"mttr.{key.partition('.')[2]}"] == old[key]
     build_backbone(params.model.backbone, params.pipeline.backbone_stages)

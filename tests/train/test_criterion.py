@@ -5,8 +5,8 @@ import math
 
 import pytest
 import torch
-from fixtures.small_models import criterion_of as criterion
 from fixtures.small_models import (
+    costs_of,
     match,
     opened,
     random_flow,
@@ -16,6 +16,7 @@ from fixtures.small_models import (
     small_model,
     words,
 )
+from fixtures.small_models import criterion_of as criterion
 
 from losh.bases.mttr.network import MTTRObjective, reference_loss
 from losh.networks.losh.losses import (
@@ -26,8 +27,8 @@ from losh.networks.losh.losses import (
     intersection_coefficient,
     intersection_loss,
 )
-from losh.networks.losh.structures import ClipFlow, LayerPred, LoShOutput, Targets, VideoFeats
-from losh.train.criterion import assign
+from losh.networks.losh.structures import LayerPred, LoShOutput, Targets, VideoFeats
+from losh.train.matching import assign
 
 
 def logit(probability: list) -> torch.Tensor:
@@ -301,8 +302,7 @@ def test_micro_batches_add_up_to_the_whole(ours: dict) -> None:
     flow.valid[1] = False
     losses = criterion(**ours)(output, targets, flow)
     shares = [
-        ([target], ClipFlow(*(value[b : b + 1] for value in vars(flow).values())))
-        for b, target in enumerate(targets)
+        ([target], flow.each(lambda x, b=b: x[b : b + 1])) for b, target in enumerate(targets)
     ]
     counts = [criterion(**ours).count(*share) for share in shares]
     whole = {name: sum(count[name] for count in counts) for name in counts[0]}
@@ -322,23 +322,22 @@ def test_loss_is_float32_under_autocast() -> None:
 
 
 @pytest.mark.parametrize("base", ["mttr", "sgmg"])
-def test_large_masks_give_the_same_losses_and_gradients_and_keep_less(base, monkeypatch) -> None:
+def test_large_masks_give_the_same_losses_and_gradients_and_keep_less(base) -> None:
     """They are matched frame by frame, and their losses are computed again in the backward pass."""
     model, clips = small_model(base=base), small_clips(size=(96, 128))
     targets = random_targets((2, 3), size=(96, 128))
 
-    def step() -> tuple[list, dict, list, int]:
+    def step(budget) -> tuple[list, dict, list, int]:
         output, losses_of, kept = run(model, clips), criterion(model), []
-        costs = losses_of.joint_costs(output, losses_of.prepare(targets, output.video.size), -1)
+        losses_of.objective.budget = budget
+        costs = costs_of(losses_of, output, targets)
         with torch.autograd.graph.saved_tensors_hooks(lambda x: kept.append(x) or x, lambda x: x):
             losses = losses_of(output, targets)
         masks = [layer.masks for layer in (*output.long, *output.short)]
-        full_size = sum(x.shape[-1] == 128 for x in kept if x.ndim)
+        full_size = sum(x.numel() // (96 * 128) for x in kept if x.shape[-1:] == (128,))
         return costs, losses, torch.autograd.grad(losses["total"], masks), full_size
 
-    *whole, kept = step()
-    monkeypatch.setattr("losh.networks.losh.losses._CHUNK", 1)
-    monkeypatch.setattr("losh.train.criterion._LARGE", 1)
-    *lean, kept_lean = step()
+    *whole, kept = step(2**30)
+    *lean, kept_lean = step(1)
     torch.testing.assert_close(lean, whole)
-    assert kept > 20 and kept_lean == 0
+    assert kept > 80 and kept_lean == 0, "frames of the full size"

@@ -14,8 +14,9 @@ import torch
 import torch.nn.functional as F
 from fixtures.formulas import consistency, inside, with_gradients
 from fixtures.pretend_gpu import pretend_gpu
-from fixtures.small_models import consistency_params, loss_params, match, small_model
+from fixtures.small_models import consistency_params, costs_of, loss_params, match, small_model
 
+from losh.core.runtime.compute import CPU_BUDGET
 from losh.networks.losh.losses import Loss, encoder_loss, frame_chunks, intersection_loss
 from losh.networks.losh.structures import ClipFlow, LayerPred, LoShOutput, Targets, VideoFeats
 from losh.train.consistency import consistency_loss
@@ -84,23 +85,26 @@ def consistency_case(name):
     return video, flow, params, expected
 
 
+def budget_for(pairs, video, params):
+    return pairs * 20 * sum(video.levels[i][0, 0].numel() for i in params.levels)
+
+
 @pytest.mark.parametrize("name", CONSISTENCY)
 @pytest.mark.parametrize("pairs_at_once", [3, 100])
-def test_consistency_and_its_gradients_follow_the_formula(name, pairs_at_once, monkeypatch):
-    monkeypatch.setattr("losh.train.consistency._PAIRS_AT_ONCE", pairs_at_once)
+def test_consistency_and_its_gradients_follow_the_formula(name, pairs_at_once):
     video, flow, params, expected = consistency_case(name)
-    found = consistency_loss(video, ANNOTATED, flow, params) / flow.valid.sum()
+    budget = budget_for(pairs_at_once, video, params)
+    found = consistency_loss(video, ANNOTATED, flow, params, budget) / flow.valid.sum()
     assert_close(with_gradients(found, video.levels), expected)
 
 
-def test_the_consistency_of_many_pairs_keeps_no_warped_features(monkeypatch):
+def test_the_consistency_of_many_pairs_keeps_no_warped_features():
     video, flow, params, _ = consistency_case("three levels")
 
     def kept(pairs_at_once):
-        monkeypatch.setattr("losh.train.consistency._PAIRS_AT_ONCE", pairs_at_once)
-        sizes = []
+        sizes, budget = [], budget_for(pairs_at_once, video, params)
         with torch.autograd.graph.saved_tensors_hooks(lambda x: sizes.append(x.nbytes), id):
-            consistency_loss(video, ANNOTATED, flow, params)
+            consistency_loss(video, ANNOTATED, flow, params, budget)
         return sum(sizes)
 
     assert kept(3) < 0.01 * kept(100)
@@ -156,7 +160,7 @@ def test_a_loss_is_divided_by_its_count_unless_that_is_zero():
 
 def test_the_matching_enlarges_as_many_frames_at_once_as_fit_into_32_mb():
     for queries, runs in ((16, [[0, 1], [2]]), (50, [[0], [1], [2]])):
-        chunks = frame_chunks(torch.empty(3, queries, 1, 1), (360, 640))
+        chunks = frame_chunks(torch.empty(3, queries, 1, 1), (360, 640), CPU_BUDGET)
         assert [[0, 1, 2][chunk] for chunk in chunks] == runs
 
 
@@ -286,7 +290,7 @@ def test_costs_and_matching_follow_the_formula(name):
     criterion = Criterion(step.pipeline, step.weights, step.options)
     output, targets, _ = step.micro_batch([0, 1, 2])
     for layer in range(LAYERS):
-        costs = criterion.joint_costs(output, criterion.prepare(targets, SIZE), layer)
+        costs = costs_of(criterion, output, targets, layer)
         assert_close(costs, step.costs[layer])
     for e, (queries, instances) in enumerate(match(criterion, output, targets)):
         assert tuple(queries[instances.argsort()].tolist()) == step.match(LAYERS - 1, e)

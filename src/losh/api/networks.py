@@ -17,6 +17,7 @@ from losh.core.dotted import ABSENT, edits, value_at, with_values
 from losh.core.params import Params
 from losh.core.params.risks import risk_notes
 from losh.core.recipes import RECIPES, SHIPPED_RECIPE, recipe_values
+from losh.core.runtime.compute import Compute
 from losh.core.runtime.files import exists
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.layout import PARAMS, ROOT
@@ -175,8 +176,9 @@ def build_criterion(params: Params, network: nn.Module) -> Criterion:
             "this network was loaded without parameters, so train.text_encoder_learning_rate and "
             "train.backbone_frozen_stages do not decide which of its layers train"
         )
-    options = params.train
-    return Criterion(network.base, options.losses, options.consistency, learns_absence(params))
+    options, absence = params.train, learns_absence(params)
+    budget = Compute.choose(device=next(network.parameters()).device).budget
+    return Criterion(network.base, options.losses, options.consistency, absence, budget)
 
 
 def record_training_data(

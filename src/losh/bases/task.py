@@ -58,6 +58,13 @@ class TrainingTask(Dataset, ABC):
         """
         return self
 
+    def collate(self, loaded: list[Any]) -> Any:
+        """Prepare a step's items in a loader's worker; `parts` gets this, or else the items."""
+        return loaded
+
+    def accelerate(self, processes: Processes) -> None:
+        """Apply `train.compile` and `train.cuda_graphs`, once the micro-batch is chosen."""
+
     @abstractmethod
     def parts(self, loaded: list[Any], device: torch.device) -> list[Any]:
         """Divide one process's items of a step into batches, whose gradients add up."""

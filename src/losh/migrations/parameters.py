@@ -17,7 +17,7 @@ FIXED_IN_FORMAT_1: dict[str, dict[str, Any]] = {
     "train": {"last_batch": "drop", "resize_filter": "area", "backbone_frozen_stages": 0},
     "evaluate": {"precision": "auto", "order": "window"},
 }
-RETIRED = (("train", "pseudo_clips"), ("train", "compile"), ("evaluate", "checkpoint"))
+RETIRED = (("train", "pseudo_clips"), ("evaluate", "checkpoint"))
 
 
 def earlier_format(values: Any) -> int | None:

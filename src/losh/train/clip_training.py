@@ -1,7 +1,7 @@
 """The training of bases that read frames: samples, model, clips, validation, model file."""
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -17,11 +17,13 @@ from losh.core.runtime.notes import follows_check
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import Batch, make_batch, micro_batches
 from losh.data.clips.dataset import ClipDataset, LoadedClip, readable
+from losh.data.clips.padding import PaddedClips, PaddedStep
 from losh.data.clips.samples import Sample, group_samples, protocol_of, read_expressions
 from losh.data.validation import valid_videos
 from losh.errors import NotFinite, some_of
 from losh.inference.cached_features import open_features
 from losh.inference.predictor import Predictor
+from losh.networks.batch_norm import SharedBatchNorm
 from losh.networks.losh.checkpoint import save_model
 from losh.networks.losh.header import learnt_by, learnt_entry
 from losh.networks.losh.losh import LoSh
@@ -35,6 +37,7 @@ from losh.train.building import (
     read_samples,
 )
 from losh.train.criterion import Counts, Criterion, learns_absence
+from losh.train.cuda_graphs import GraphedNetwork
 from losh.train.inputs import footage_of, read_sentences, text_cache
 from losh.train.own_base import try_saved_model
 from losh.train.short_texts import FEW, few_short_texts, shortened_share
@@ -49,6 +52,7 @@ class ClipTraining(TrainingTask):
     """See TrainingTask. An item is a window of frames with its expressions."""
 
     model: LoSh
+    step: TrainingStep
     micro_batch: int | None = None
     """The most clips of a micro-batch; None: see `micro_batches`."""
 
@@ -80,6 +84,7 @@ class ClipTraining(TrainingTask):
 
     def prepare_items(self, work: Path, processes: Processes) -> AugmentedClips:
         params, options, root, model = self.params, self.params.train, self.root, self.model
+        self.criterion.objective.budget = self.compute.budget
         groups = group_samples(self.trained, options.expressions_per_window)
         self.sources = [group[0].dataset for group in groups]
         if options.batch_size > len(groups):
@@ -109,7 +114,29 @@ class ClipTraining(TrainingTask):
             root, groups, self.size, options.flip, options.augmentation, has_flow, cached
         )
 
-    def parts(self, loaded: list[LoadedClip], device: torch.device) -> list[Batch]:
+    def collate(self, loaded: list[LoadedClip]) -> PaddedStep:
+        parts = micro_batches(loaded, self.micro_batch)
+        return PaddedStep([PaddedClips.of(part, self.input_format) for part in parts])
+
+    def accelerate(self, processes: Processes) -> None:
+        options, model = self.params.train, self.model
+        if self.compute.device.type != "cuda":
+            return
+        if options.compile:
+            model.compile_blocks()
+            self.criterion.objective.compile()
+        if not options.cuda_graphs:
+            return
+        is_shared = processes.world > 1 and SharedBatchNorm in map(type, model.modules())
+        if not (model.is_checkpointed or is_shared):
+            self.step.graphed = GraphedNetwork(model)
+        elif processes.is_main:
+            why = "batch norms that the GPUs share" if is_shared else "activation checkpointing"
+            print(f"note: train.cuda_graphs has no effect with {why}")
+
+    def parts(self, loaded: list[LoadedClip] | PaddedStep, device: torch.device) -> list[Batch]:
+        if isinstance(loaded, PaddedStep):
+            return [part.batch(device) for part in loaded.parts]
         parts = micro_batches(loaded, self.micro_batch)
         return [make_batch(part, device, self.input_format) for part in parts]
 
@@ -119,7 +146,7 @@ class ClipTraining(TrainingTask):
     def arguments(self, part: Batch) -> tuple[TrainingBatch]:
         return (TrainingBatch.of(part, self.texts),)
 
-    def describe(self, loaded: list[LoadedClip]) -> str:
+    def describe(self, loaded: Iterable[LoadedClip]) -> str:
         return "clips: " + ", ".join(one.sample_id for clip in loaded for one in clip.samples)
 
     def validate(self, processes: Processes) -> dict[str, float]:

@@ -8,17 +8,21 @@ from torch.utils.checkpoint import checkpoint
 
 from losh import nn
 from losh.core.params import ConsistencyParams
+from losh.core.runtime.compute import CPU_BUDGET
 from losh.data.clips.dataset import FLOW_STRIDE
 from losh.errors import UserError
-from losh.networks.losh.structures import ClipFlow, VideoFeats
+from losh.networks.losh.structures import ClipFlow, VideoFeats, copy_to
 
-_PAIRS_AT_ONCE = 8
-"""Of more pairs, the backward pass warps this many again at a time. Keeping the finest level's
-tensors for a clip of 12 annotated frames would take 0.6 GB."""
+_CELL_BYTES = 20
+"""That the backward pass needs for each number of a compared map."""
 
 
 def consistency_loss(
-    video: VideoFeats, annotated: Tensor, flow: ClipFlow, params: ConsistencyParams
+    video: VideoFeats,
+    annotated: Tensor,
+    flow: ClipFlow,
+    params: ConsistencyParams,
+    budget: int = CPU_BUDGET,
 ) -> Tensor:
     """Compute the distance between annotated frames and their warped neighbours.
 
@@ -27,6 +31,7 @@ def consistency_loss(
         annotated: [B, K] long, the frames where the flow starts.
         flow: of the same clips.
         params: levels (counted from the finest), distance, occlusion, stop_gradient.
+        budget: bytes. Pairs that would keep more are warped again in the backward pass.
 
     Returns:
         Scalar: mean over a pair's valid cells, mean over levels, SUM over the pairs with a flow. A
@@ -40,12 +45,14 @@ def consistency_loss(
             f"train.consistency.levels: the backbone has no level {max(params.levels)}",
             f"Use 0 to {len(video.levels) - 1}",
         )
-    pairs = flow.valid.nonzero().to(flow.forward.device, non_blocking=True)
+    pairs = copy_to(flow.valid.nonzero(), flow.forward.device) if flow.pairs is None else flow.pairs
+    cells = sum(video.levels[i].shape[2:].numel() for i in params.levels)
+    at_once = max(1, budget // (_CELL_BYTES * cells))
     distance = partial(_distance_of_pairs, video, annotated, flow, params)
-    if len(pairs) <= _PAIRS_AT_ONCE:
+    if len(pairs) <= at_once:
         return distance(pairs)
     recomputed = partial(checkpoint, distance, use_reentrant=False, preserve_rng_state=False)
-    return torch.stack([recomputed(some) for some in pairs.split(_PAIRS_AT_ONCE)]).sum()
+    return torch.stack([recomputed(some) for some in pairs.split(at_once)]).sum()
 
 
 def _distance_of_pairs(

@@ -1,35 +1,41 @@
 """All losses of a step: one matching for both streams, their losses, LoSh's own losses."""
 
-from collections.abc import Callable
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
+from itertools import batched, groupby, islice, product
 from typing import Self
 
 import torch
-from scipy.optimize import linear_sum_assignment
 from torch import Tensor
 from torch.nn.functional import softplus
 from torch.utils.checkpoint import checkpoint
 
+from losh import nn
 from losh.core.dataset_traits import traits_of
 from losh.core.params import ConsistencyParams, LossParams, Params
+from losh.core.runtime.compute import CPU_BUDGET
+from losh.networks.constants import tensor_like
 from losh.networks.losh.contract import RVOSPipeline
 from losh.networks.losh.losses import (
     Loss,
     frame_chunks,
     intersection_coefficient,
-    intersection_loss,
     matched_pairs,
+    owners,
     resized,
 )
-from losh.networks.losh.structures import ClipFlow, Indices, LoShOutput, Targets
+from losh.networks.losh.structures import ClipFlow, Indices, LayerPred, LoShOutput, Targets, copy_to
 from losh.train.consistency import consistency_loss
+from losh.train.matching import assign
 
 Counts = dict[str, float]
 """Divisors of the losses. Add those of all devices and micro-batches of a step: its losses
 then add up to the same numbers however it is divided (as long as the parts are padded to one
 size)."""
-_LARGE = 2**21
-"""Pixels of a layer's matched masks above which their losses keep no intermediate results."""
+_PIXEL_BYTES = 64
+"""That the losses keep for each pixel of a matched mask."""
 _ABSENT = 0.5
 """Weight of the loss `absent`. It is low, so that a network in doubt still gives a mask."""
 _EMPTY = -2.0
@@ -46,9 +52,31 @@ class StreamTargets:
     counted: list[bool]
     """For each expression: whether the short stream takes part in losses and matching."""
 
-    def skipped(self, device: torch.device) -> Tensor:
-        """Return the expressions that are not `counted`, bool [E]."""
-        return ~torch.tensor(self.counted).to(device, non_blocking=True)
+
+@dataclass(frozen=True)
+class Stack:
+    """L decoder layers of the long stream and then of the short one, as one batch.
+
+    So each formula runs once. A block is one layer's E expressions in one stream.
+    """
+
+    pred: LayerPred
+    targets: list[Targets]
+    counted: list[bool]
+    """As in `StreamTargets`, for the L * E rows of one stream."""
+    streams: tuple[str, ...]
+    suffixes: list[str]
+    """Of the names of each layer's losses."""
+
+    @classmethod
+    def of(cls, output: LoShOutput, prepared: StreamTargets, layers: Sequence[int]) -> Self:
+        """Stack layers of equal shapes."""
+        streams = ("long",) if output.short is None else ("long", "short")
+        blocks = [*product(streams, layers)]
+        pred = LayerPred.cat([getattr(output, stream)[layer] for stream, layer in blocks])
+        targets = [target for stream, _ in blocks for target in getattr(prepared, stream)]
+        suffixes = ["" if layer == len(output.long) - 1 else f"_{layer}" for layer in layers]
+        return cls(pred, targets, prepared.counted * len(layers), streams, suffixes)
 
 
 def learns_absence(params: Params) -> bool:
@@ -69,6 +97,7 @@ class Criterion:
         losses: weights of LoSh's own losses. A loss of weight 0 has no key.
         consistency: how the consistency loss compares frames.
         absence: add the loss `absent`, see `learns_absence`.
+        budget: bytes. Layers that would keep more are not stacked, or computed twice.
     """
 
     def __init__(
@@ -77,9 +106,11 @@ class Criterion:
         losses: LossParams,
         consistency: ConsistencyParams,
         absence: bool = False,
+        budget: int = CPU_BUDGET,
     ) -> None:
         self.pipeline = pipeline
         self.objective = pipeline.objective()
+        self.objective.budget = budget
         self.weights = losses
         self.consistency = consistency
         self.absence = absence
@@ -117,13 +148,16 @@ class Criterion:
             `total`, the weighted sum.
         """
         counts = counts or self.count(targets, flow)
-        values: dict[str, Tensor] = {}
-        total = torch.zeros((), device=output.long[-1].masks.device)
+        alike = defaultdict(list)
         for (_, name), loss in self.losses_by_part(output, targets, flow).items():
             if loss.weight:
-                value = loss.mean(counts)
-                values[name] = values[name] + value if name in values else value
-                total = total + loss.weight * value
+                alike[name, loss.divisor, loss.weight].append(loss.sum)
+        values: dict[str, Tensor] = {}
+        total = output.long[-1].masks.new_zeros(())
+        for (name, divisor, weight), (first, *others) in alike.items():
+            value = Loss(sum(others, first), divisor, weight).mean(counts)
+            values[name] = values[name] + value if name in values else value
+            total = total + weight * value
         return {**values, "total": total}
 
     def losses_by_part(
@@ -134,22 +168,18 @@ class Criterion:
         Parts are `long` and `short`, the losses of one stream; `encoder`; `intersection`;
         and each of `clip_losses`.
         """
-        size, last = output.video.size, len(output.long) - 1
-        layers = [last, *range(last)] if self.weights.auxiliary else [last]
+        size, losses = output.video.size, dict[tuple[str, str], Loss]()
         with torch.autocast(output.long[-1].masks.device.type, enabled=False):
             prepared = self.prepare(targets, size)
-            costs = [cost for layer in layers for cost in self.joint_costs(output, prepared, layer)]
-            matches = assign(costs)  # one transfer to the CPU for all layers
-            losses: dict[tuple[str, str], Loss] = {}
-            for i, layer in enumerate(layers):
-                suffix = "" if layer == last else f"_{layer}"
-                indices = matches[i * len(targets) : (i + 1) * len(targets)]
-                of_layer = self._layer(output, layer, prepared, indices)
-                losses |= {(part, name + suffix): loss for (part, name), loss in of_layer.items()}
+            stacks = [Stack.of(output, prepared, x) for x in self._groups(output, prepared)]
+            matches = assign([cost for x in stacks for cost in self.joint_costs(x, size)])
+            for stack, indices in zip(stacks, _cut(matches, stacks), strict=True):
+                for key, loss in self._stack_losses(output, stack, indices):
+                    before = losses.get(key)
+                    losses[key] = replace(loss, sum=before.sum + loss.sum) if before else loss
             cells = output.encoder
             if len(cells) > 1 and not all(prepared.counted):
-                skipped = prepared.skipped(output.long[-1].masks.device)
-                cells = [cells[0], tuple(_without_gradient(x, skipped) for x in cells[1])]
+                cells = [cells[0], tuple(_learning(x, prepared.counted) for x in cells[1])]
             encoder = self.objective.encoder_losses(cells, targets, output.video.strides)
             losses |= {("encoder", name): loss for name, loss in encoder.items()}
             of_clips = self.clip_losses(output, targets, flow, matches[: len(targets)])
@@ -170,7 +200,8 @@ class Criterion:
         """
         losses: dict[str, Loss] = {}
         if self.weights.consistency and flow is not None:
-            apart = consistency_loss(output.video, output.annotated, flow, self.consistency)
+            video, budget = output.video, self.objective.budget
+            apart = consistency_loss(video, output.annotated, flow, self.consistency, budget)
             losses["consistency"] = Loss(apart, "flow_pairs", self.weights.consistency)
         if self.absence:
             losses["absent"] = Loss(self._false_masks(output, targets), "all_frames", _ABSENT)
@@ -187,7 +218,7 @@ class Criterion:
         if not absent:
             return pred.masks.new_zeros((), dtype=torch.float32)
         pipeline = self.pipeline if output.pipeline is None else output.pipeline
-        rows = torch.tensor(absent).to(pred.masks.device, non_blocking=True)
+        rows = tensor_like(absent, pred.masks, torch.long)
         best = pipeline.referred_prob(pred).mean(1).argmax(1)[rows]
         logits = pipeline.refine(pred, rows, best, output.selected).float()  # [P, K, h, w]
         is_false = logits > _EMPTY
@@ -195,10 +226,11 @@ class Criterion:
 
     def prepare(self, targets: list[Targets], size: tuple[int, int]) -> StreamTargets:
         """Prepare the targets of each stream; `size` is that of the padded network input."""
-        long = short = self.objective.prepare_targets([*map(self._to_match, targets)], size)
+        wanted = [self._to_match(target).on_device() for target in targets]
+        long = short = self.objective.prepare_targets(wanted, size)
         policy = self.weights.ambiguous_short
         if policy == "union" and any(target.alike for target in targets):
-            widened = [self._to_match(target, widens=True) for target in targets]
+            widened = [self._to_match(target, widens=True).on_device() for target in targets]
             short = self.objective.prepare_targets(widened, size)
         return StreamTargets(
             long, short, [not (policy == "skip" and target.alike) for target in targets]
@@ -216,81 +248,109 @@ class Criterion:
             return target
         return replace(target, masks=target.masks[row : row + 1], referred=0, alike=())
 
+    def _groups(self, output: LoShOutput, prepared: StreamTargets) -> list[tuple[int, ...]]:
+        """Return the layers that have losses, the last one first, in stacks that fit the budget."""
+        last, streams = len(output.long) - 1, 1 + (output.short is not None)
+        layers = [last, *range(last)] if self.weights.auxiliary else [last]
+        pairs = streams * sum(len(target.masks) for target in prepared.long)
+        pixels = max(1, pairs * output.selected.pad.shape[1:].numel())
+        at_once = max(1, self.objective.budget // (_PIXEL_BYTES * pixels))
+        alike = groupby(layers, lambda i: [x.shape for x in output.long[i].tensors()])
+        return [some for _, run in alike for some in batched(run, at_once, strict=False)]
+
     @torch.no_grad()
-    def joint_costs(self, output: LoShOutput, prepared: StreamTargets, layer: int) -> list[Tensor]:
-        """Compute the matching cost of both streams together -> [N, n] per expression.
+    def joint_costs(self, stack: Stack, size: tuple[int, int]) -> list[Tensor]:
+        """Compute the matching cost of both streams together -> L * E times [N, n].
 
         One assignment of queries to instances serves both streams (LoSh, overview figure). The
         intersection coefficient of the two streams, averaged over the frames that the objective
         names (`intersects`), is subtracted with the weight of the intersection loss (released
         behaviour).
         """
-        size, weight = output.video.size, self.weights.intersection
-        costs = self.objective.match_cost(output.long[layer], prepared.long, size)
-        if output.short is None:
+        costs = self.objective.match_cost(stack.pred, stack.targets, size)
+        if len(stack.streams) == 1:
             return costs
-        of_short = self.objective.match_cost(output.short[layer], prepared.short, size)
-        joint = [long + short for long, short in zip(costs, of_short, strict=True)]
+        counts = [cost.shape[1] for cost in costs[: len(stack.counted)]]
+        long, short = torch.cat(costs, 1).tensor_split(2, 1)  # [N, all rows' instances]
+        joint, rows, weight = long + short, owners(counts, long), self.weights.intersection
         if weight and any(cost.numel() > 1 for cost in costs):  # else there is no choice
-            inside = self._inside(
-                output.long[layer].masks, output.short[layer].masks, prepared, size
-            )
-            joint = [cost - x for cost, x in zip(joint, weight * inside[..., None], strict=True)]
-        return [joint[e] if counted else costs[e] for e, counted in enumerate(prepared.counted)]
+            joint = joint - weight * self._inside(stack, size)[rows].T
+        if not all(stack.counted):
+            joint = joint.where(tensor_like(stack.counted, long, torch.bool)[rows], long)
+        return [*joint.split(counts, 1)]
 
-    def _inside(
-        self, long: Tensor, short: Tensor, prepared: StreamTargets, size: tuple[int, int]
-    ) -> Tensor:
-        """Average the intersection coefficient over frames: logits [E, K, N, h, w] -> [E, N]."""
+    def _inside(self, stack: Stack, size: tuple[int, int]) -> Tensor:
+        """Average the intersection coefficient over frames -> [L * E, N]."""
         grid, form = self.objective.comparison_size(size), self.weights.intersection_form
-        frames = torch.stack([self.objective.intersects(target) for target in prepared.long])
-        frames = frames.to(long.device, non_blocking=True)[..., None]  # [E, K, 1]
-        long, short = long.flatten(0, 1), short.flatten(0, 1)
+        frames = self._compared_frames(stack)[..., None]  # [L * E, K, 1]
+        long, short = stack.pred.masks.flatten(0, 1).chunk(2)
         chunks = [
             intersection_coefficient(resized(long[k], grid), resized(short[k], grid), form)
-            for k in frame_chunks(long, grid)
+            for k in frame_chunks(long, grid, self.objective.budget)
         ]
-        inside = torch.cat(chunks).unflatten(0, frames.shape[:2])  # [E * K, N] -> [E, K, N]
+        inside = torch.cat(chunks).unflatten(0, frames.shape[:2])
         return (inside * frames).sum(1) / frames.sum(1).clamp(min=1)
 
-    def _layer(
-        self, output: LoShOutput, layer: int, prepared: StreamTargets, indices: list[Indices]
-    ) -> dict[tuple[str, str], Loss]:
-        size, long = output.video.size, output.long[layer]
-        rows, queries = matched_pairs(indices, long.masks.device)
-        pipeline = self.pipeline if output.pipeline is None else output.pipeline
-        long_masks = pipeline.refine(long, rows, queries, output.selected)
+    def _compared_frames(self, stack: Stack) -> Tensor:
+        """Return the frames in which the two streams' masks are compared, bool [L * E, K]."""
+        targets, masks = stack.targets[: len(stack.counted)], stack.pred.masks
+        frames = copy_to(torch.stack([*map(self.objective.intersects, targets)]), masks.device)
+        return frames & tensor_like(stack.counted, frames)[:, None]
+
+    def _stack_losses(
+        self, output: LoShOutput, stack: Stack, matches: list[Indices]
+    ) -> Iterator[tuple[tuple[str, str], Loss]]:
+        """Yield the losses of a stack, each with its (part, name)."""
+        size, pred, indices = output.video.size, stack.pred, matches * len(stack.streams)
+        blocks = [*product(stack.streams, stack.suffixes)]
         grid = self.objective.comparison_size(size)
-        pixels = max(long_masks.numel(), long_masks.shape[:2].numel() * grid[0] * grid[1])
-        run = _recomputed if pixels > _LARGE else _kept
-        of_long = run(lambda: self.objective.losses(long, long_masks, prepared.long, indices, size))
-        losses = {("long", name): loss for name, loss in of_long.items()}
-        if output.short is None:
-            return losses
-        short = output.short[layer]
-        short_masks = pipeline.refine(short, rows, queries, output.selected)
-        if not all(prepared.counted):
-            skipped = prepared.skipped(rows.device)
-            short = short.each(lambda x: _without_gradient(x, skipped))
-            short_masks = _without_gradient(short_masks, skipped[rows])
-        of_short = run(
-            lambda: self.objective.losses(short, short_masks, prepared.short, indices, size)
-        )
-        losses |= {("short", name): loss for name, loss in of_short.items()}
-        if self.weights.intersection:
-            of_each = zip(prepared.long, prepared.counted, strict=True)
-            frames = torch.stack([self.objective.intersects(t) & counted for t, counted in of_each])
-            frames = frames.to(rows.device, non_blocking=True)[rows].flatten()  # [E, K] -> [P * K]
+        rows, queries = matched_pairs(indices, pred.masks.device)
+        pipeline = self.pipeline if output.pipeline is None else output.pipeline
+        video = output.selected.each(lambda x: x.expand(len(blocks), *x.shape).flatten(0, 1))
+        masks = pipeline.refine(pred, rows, queries, video)
+        if len(stack.streams) == 2 and not all(stack.counted):
+            learns = [True] * len(matches) + stack.counted
+            pred = pred.each(lambda x: _learning(x, learns))
+            masks = _learning(masks, learns, rows)
+        pixels = max(masks.numel(), masks.shape[:2].numel() * grid[0] * grid[1])
+        run = _recomputed if pixels * _PIXEL_BYTES > self.objective.budget else _kept
 
-            def outside() -> Tensor:
-                inner, outer = (
-                    resized(x.flatten(0, 1)[:, None], grid)[:, 0] for x in (long_masks, short_masks)
-                )
-                return intersection_loss(inner, outer, self.weights.intersection_form, frames)
+        calls = 1 if self.objective.stacks else len(blocks)
+        preds, of_calls = pred.split(calls), masks.split([len(masks) // calls] * calls)
+        for i, some in enumerate(batched(blocks, len(blocks) // calls, strict=True)):
+            own = slice(i * len(indices) // calls, (i + 1) * len(indices) // calls)
+            given = preds[i], of_calls[i], stack.targets[own], indices[own], size
+            found = run(partial(self.objective.losses, *given))
+            for name, loss in found.items():
+                is_whole = self.objective.stacks and loss.terms is None
+                yield from _by_block(name, loss, [("long", "")] if is_whole else some)
 
-            weight = self.weights.intersection
-            losses["intersection", "intersection"] = Loss(run(outside), "pairs", weight)
-        return losses
+        def outside() -> Tensor:
+            both = resized(masks.flatten(0, 1)[:, None], grid)[:, 0].split([len(frames)] * 2)
+            return nn.intersection_loss(*both, "none", form=self.weights.intersection_form) * frames
+
+        if len(stack.streams) == 2 and self.weights.intersection:
+            frames = self._compared_frames(stack)[rows[: len(rows) // 2]].flatten()  # [P * K]
+            loss = Loss.of(run(outside), "pairs", self.weights.intersection)
+            yield from _by_block("intersection", loss, [*product(["intersection"], stack.suffixes)])
+
+
+def _cut(matches: list[Indices], stacks: list[Stack]) -> list[list[Indices]]:
+    rest = iter(matches)
+    return [[*islice(rest, len(stack.counted))] for stack in stacks]
+
+
+def _by_block(
+    name: str, loss: Loss, blocks: Sequence[tuple[str, str]]
+) -> list[tuple[tuple[str, str], Loss]]:
+    """Divide a loss among its blocks, each (part, suffix)."""
+    sums = [loss.sum]
+    if loss.terms is not None and len(blocks) > 1:
+        sums = [*loss.terms.reshape(len(blocks), loss.terms.numel() // len(blocks)).sum(1)]
+    return [
+        ((part, name + suffix), Loss(value, loss.divisor, loss.weight))
+        for (part, suffix), value in zip(blocks, sums, strict=True)
+    ]
 
 
 def _kept[Result](losses: Callable[[], Result]) -> Result:
@@ -302,23 +362,7 @@ def _recomputed[Result](losses: Callable[[], Result]) -> Result:
     return checkpoint(losses, use_reentrant=False, preserve_rng_state=False)
 
 
-def _without_gradient(x: Tensor, rows: Tensor) -> Tensor:
-    """Return x [M, ...] with no gradient through some rows (bool [M])."""
-    return torch.where(rows.view(-1, *[1] * (x.ndim - 1)), x.detach(), x)
-
-
-def assign(costs: list[Tensor]) -> list[Indices]:
-    """Find the cheapest assignment of each cost matrix [N, n].
-
-    Returns:
-        (query, instance) of each, both long [min(N, n)] on the CPU, queries ascending.
-    """
-    shapes = [cost.shape for cost in costs]
-    flat = torch.cat([cost.flatten() for cost in costs]).cpu()  # one transfer, not one per clip
-    # scipy refuses NaN. The loss is then NaN too, and the trainer decides what happens to the step.
-    parts = torch.nan_to_num(flat).split([rows * columns for rows, columns in shapes])
-    pairs = (
-        linear_sum_assignment(part.view(shape).numpy())
-        for part, shape in zip(parts, shapes, strict=True)
-    )
-    return [(torch.as_tensor(query), torch.as_tensor(instance)) for query, instance in pairs]
+def _learning(x: Tensor, learns: list[bool], rows: Tensor | slice = slice(None)) -> Tensor:
+    """Return x [M, ...] with a gradient only where `learns`, taken at `rows`, is true."""
+    is_learnt = tensor_like(learns, x, torch.bool)[rows]
+    return x.where(is_learnt.view(-1, *[1] * (x.ndim - 1)), x.detach())

@@ -8,8 +8,9 @@ import contextlib
 import math
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass, field
+from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
@@ -50,7 +51,7 @@ LEAST_SCALE = 2.0**-8
 """Under fp16, a gradient that is not finite even at this scale of the loss is no overflow."""
 _UNWATCHED = (
     *("progress", "optimizer", "scaler", "saved_too", "monitor", "stop", "micro_batching"),
-    *("params", "processes", "dataset", "batches", "task", "wrapped", "compute"),
+    *("params", "processes", "dataset", "batches", "task", "wrapped", "compute", "_loader"),
     *("_saved", "_unread", "_attributes", "_stored_attributes"),
 )
 """Attributes of `Trainer` that are saved in another way, or that each run makes anew."""
@@ -162,6 +163,7 @@ class Trainer:
         self._frozen_losses: list[str] = []
         if self.progress.epoch < params.epochs:
             self._try_a_step()
+            task.accelerate(processes)
         total = params.epochs * batches.steps
         if state:
             self._restore(state)
@@ -178,6 +180,7 @@ class Trainer:
         self.monitor = Monitor(total, self.progress.points, out, logs)
         processes.wait()  # rewriting a long training's curves may outlast the stall limit
         self.stop = StopRequest()
+        self._loader: Generator[Any] | None = None
         self._save_every = seconds("LOSH_SAVE_EVERY", SAVE_EVERY)
         self._saved = time.monotonic()
         self._unread: tuple[list[str], Callable[[], list[float]], str] | None = None
@@ -293,15 +296,14 @@ class Trainer:
         self.model.train()
         self._watched()
         progress = self.progress
-        requests = list(self.batches.epoch(progress.epoch, progress.step))
         steps = self.params.epochs * self.batches.steps
-        with contextlib.closing(load_batches(self.dataset, requests, self.device)) as batches:
+        with self._batches_of_epoch() as batches:
             for batch in batches:
                 factor = rate_factor(self._global_step, progress.epoch, steps, self.params)
                 for group in self.optimizer.param_groups:
                     group["lr"] = group["base"] * factor
                 try:
-                    losses = self._step(readable(batch))
+                    losses = self._step(readable(batch) if isinstance(batch, list) else batch)
                 except (RuntimeError, MemoryError) as error:
                     if self.micro_batching and is_out_of_memory(error):
                         self.micro_batching.resume_smaller(f"at step {self._global_step + 1}")
@@ -331,6 +333,26 @@ class Trainer:
         means = {name: value / done for name, value in progress.sums.items()}
         progress.epoch, progress.step, progress.sums = progress.epoch + 1, 0, {}
         return means
+
+    @contextlib.contextmanager
+    def _batches_of_epoch(self) -> Iterator[Iterator[Any]]:
+        """Give the rest of this epoch's batches. The loader lasts until the last, or an error."""
+        epoch, step, last = self.progress.epoch, self.progress.step, self.params.epochs - 1
+        if self._loader is None:
+            later = map(self.batches.epoch, range(epoch + 1, last + 1))
+            requests = chain(self.batches.epoch(epoch, step), chain.from_iterable(later))
+            self._loader = load_batches(self.dataset, requests, self.device, self.task.collate)
+        with contextlib.ExitStack() as stack:
+            stack.callback(self.close)
+            yield islice(self._loader, self.batches.steps - step)
+            if epoch < last:
+                stack.pop_all()
+
+    def close(self) -> None:
+        """End the loader's workers."""
+        if loader := self._loader:
+            self._loader = None
+            loader.close()
 
     def rates(self) -> dict[str, float]:
         """Return the last step's learning rates as `rate/GROUP`."""
@@ -391,12 +413,13 @@ class Trainer:
         """Return the weights and the `_UNWATCHED` objects, to which a layer may refer too."""
         own = (vars(self)[name] for name in _UNWATCHED if name != "wrapped")
         objects = [value for value in own if hasattr(value, "__dict__")]
+        objects += filter(None, [getattr(self.task.step, "graphed", None)])
         return [*saved_weights(self.model), *self.saved_too.values(), *objects]
 
     @contextlib.contextmanager
     def validating(self) -> Iterator[None]:
         """Take objects that the block alone makes in the network for a cache."""
-        with self._watched().caching():
+        with self._watched().caching(), torch.compiler.set_stance("force_eager"):
             yield
             self.model.train()  # layers such as TinyViT's drop their cache then
 
@@ -450,7 +473,7 @@ class Trainer:
         raise SystemExit(128 + number)
 
     @flushed_denormals()
-    def _step(self, loaded: list[Any]) -> tuple[list[str], Callable[[], list[float]], str]:
+    def _step(self, loaded: Any) -> tuple[list[str], Callable[[], list[float]], str]:
         """Do one optimiser step on this process's share.
 
         Returns:
@@ -474,9 +497,9 @@ class Trainer:
             # DDP averages over processes, and the global loss is the sum of their shares.
             self.scaler.scale(losses["total"] * self.processes.world).backward()
             for name, value in losses.items():
-                totals[name] = totals.get(name, 0) + value.detach().float()
+                totals[name] = totals[name] + value.detach() if name in totals else value.detach()
         names = sorted(totals)
-        values = self.processes.sum(torch.stack([totals[name] for name in names]))
+        values = self.processes.sum(torch.stack([totals[name].float() for name in names]))
         norm = update_weights(self.optimizer, self.scaler, self.params.clip_norm, self.scaled)
         overflowed = (~norm.isfinite()).to(norm.dtype)
         if self.scaled:  # an overflow only means a smaller scale, as long as that can help
@@ -540,7 +563,7 @@ def update_weights(
 ) -> Tensor:
     """Clip the gradient and do a step; return the norm.
 
-    The fused optimiser itself skips a step whose gradient is not finite, without a host sync.
+    Fused AdamW itself skips a step whose gradient is not finite. With Muon the host waits for that.
 
     `scaled`: the scaler chooses its factor (fp16); else it is 1.
     """

@@ -4,6 +4,7 @@ import gc
 import os
 import sys
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -111,7 +112,7 @@ def _run_training(
     trainer = Trainer(task, dataset, batches, options, processes, checkpoint, live, loss_scale)
     folder.accept(trainer.progress, processes)
 
-    with trainer.stop.noted(), _progress_bar(trainer) as bar:
+    with closing(trainer), trainer.stop.noted(), _progress_bar(trainer) as bar:
         for epoch in range(trainer.progress.epoch + 1, options.epochs + 1):
             # One epoch: for each batch, the losses, their gradient and an optimiser step.
             bar.set_description(f"train epoch {epoch}/{options.epochs}")

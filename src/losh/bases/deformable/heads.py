@@ -13,6 +13,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from losh.networks.constants import tensor_like
 from losh.networks.losh.layers import MLP
 
 PRIOR = 0.01
@@ -92,8 +93,9 @@ def dynamic_masks(
         ]
         biases = [bias[..., None, None] for bias in parts[len(widths) :]]
         # All queries of a frame share its features: they are not copied N times.
-        x = torch.einsum("mnoc,mchw->mnohw", weights[0][..., :channels], features)
-        x = x + torch.einsum("mnoc,mnchw->mnohw", weights[0][..., channels:], offsets) + biases[0]
+        of_features, of_offsets = weights[0].split([channels, COORDINATES], 3)
+        x = torch.einsum("mnoc,mchw->mnohw", of_features, features)
+        x = x + torch.einsum("mnoc,mnchw->mnohw", of_offsets, offsets) + biases[0]
         for weight, bias in zip(weights[1:], biases[1:], strict=True):
             x = torch.einsum("mnoc,mnchw->mnohw", weight, F.relu(x)) + bias
     return x
@@ -112,7 +114,7 @@ def cell_offsets(references: Tensor, sizes: Tensor, shape: tuple[int, int], stri
         Float32 [M, N, 2, h, w], x first, in pixels of the network input.
     """
     rows, columns = (
-        stride * torch.arange(side, device=references.device, dtype=torch.float32) + stride // 2
+        tensor_like(range(stride // 2, stride * side, stride), references, torch.float32)
         for side in shape
     )
     points = references.float() * sizes.flip(1)[:, None]  # [M, N, 2]

@@ -12,22 +12,21 @@ from typing import cast
 import torch
 import torch.nn.functional as F
 from torch import Tensor
-from torchvision.ops import box_convert, sigmoid_focal_loss
+from torchvision.ops import box_convert
 
 from losh.core.params import OneObjectLosses
+from losh.networks.constants import tensor_like
 from losh.networks.losh.contract import Objective
 from losh.networks.losh.losses import (
     ALPHA,
     GAMMA,
     Loss,
-    dice_loss,
     encoder_loss,
-    focal_loss,
-    matched_masks,
+    focal_terms,
     matched_pairs,
-    padded,
+    referred_masks,
 )
-from losh.networks.losh.structures import Indices, LayerPred, Targets, tensor_like
+from losh.networks.losh.structures import Indices, LayerPred, Targets
 
 CLASS, BOX, GIOU, FOCAL, DICE = 2.0, 5.0, 2.0, 2.0, 5.0
 """Weights of the matching cost; published. They do not follow the losses' weights, since a loss may
@@ -62,7 +61,8 @@ class Grid:
     def of(self, masks: Tensor) -> Tensor:
         """Take these pixels: [..., H, W] -> [..., h, w]; masks are zero beyond the border."""
         height, width = masks.shape[-2:]
-        whole = F.pad(masks, (0, -width % self.stride, 0, -height % self.stride))
+        missing = 0, -width % self.stride, 0, -height % self.stride
+        whole = F.pad(masks, missing) if any(missing) else masks
         return whole[..., self.first :: self.stride, self.first :: self.stride]
 
     def size(self, size: tuple[int, int]) -> tuple[int, int]:
@@ -83,6 +83,8 @@ class OneObject(Objective):
         matched: the grid of `LayerPred`'s masks, by which queries are matched.
         final: the grid of the refined masks.
     """
+
+    stacks = True
 
     def __init__(self, params: OneObjectLosses, matched: Grid, final: Grid) -> None:
         self.params, self.matched, self.final = params, matched, final
@@ -108,17 +110,15 @@ class OneObject(Objective):
 
     def prepare_targets(self, targets: list[Targets], size: tuple[int, int]) -> list[Targets]:
         """See Objective: the referred instance's mask and box."""
+        masks = referred_masks(targets, size)
+        visible = torch.stack([target.visible for target in targets])
+        sides = tensor_like([(t.masks.shape[3], t.masks.shape[2]) * 2 for t in targets], masks)
+        boxes = boxes_of_masks(masks, sides[:, None]) * visible[..., None]
         prepared: list[Targets] = []
-        for target in targets:
-            first = max(target.referred, 0)
-            masks = target.masks[first : first + (target.referred >= 0)]
-            visible = target.visible.to(masks.device, non_blocking=True)
-            if target.given_boxes is None:
-                boxes = boxes_of_masks(masks) * visible[:, None]
-            else:
-                boxes = target.given_boxes[None][: len(masks)]
-            referred = 0 if len(masks) else -1
-            prepared.append(OneTarget(padded(masks, size), referred, visible, boxes))
+        for target, mask, box in zip(targets, masks, boxes, strict=True):
+            box = box if target.given_boxes is None else target.given_boxes
+            n = int(target.referred >= 0)
+            prepared.append(OneTarget(mask[None][:n], n - 1, target.visible, box[None][:n]))
         return prepared
 
     def comparison_size(self, size: tuple[int, int]) -> tuple[int, int]:
@@ -130,14 +130,17 @@ class OneObject(Objective):
     ) -> list[Tensor]:
         """See Objective: [N, 1], or [N, 0] without an object."""
         asked, boxes = cast(list[OneTarget], targets), cast(Tensor, pred.boxes)
-        # The sum over n is the object, or zeros without one, whose cost is dropped below.
-        target_boxes = torch.stack([t.boxes.sum(0) for t in asked])[:, :, None]  # [E, K, 1, 4]
-        truth = torch.stack([self.matched.of(t.masks).sum(0) for t in asked])  # [E, K, h, w]
+        # Without an object these are zeros, whose cost is dropped below.
+        wanted = [t.boxes[0] if len(t.boxes) else t.boxes.sum(0) for t in asked]
+        target_boxes = torch.stack(wanted)[:, :, None]  # [E, K, 1, 4]
+        truth = self.matched.of(referred_masks(targets, size))  # [E, K, h, w]
         distance = (boxes - target_boxes).abs().sum(-1).mean(1)
         giou = giou_distance(boxes, target_boxes).mean(1) - 1
-        focal, dice = mask_costs(pred.masks, truth)
+        volumes = pred.masks.transpose(1, 2).flatten(2, 3)  # [E, K, N, h, w] -> [E, N, K * h, w]
+        masks = self.mask_terms(volumes, truth.flatten(1, 2)[:, None])
         cost = CLASS * class_cost(pred.scores, torch.stack([t.visible for t in asked]))
-        cost = cost + BOX * distance + GIOU * giou + FOCAL * focal + DICE * dice  # [E, N]
+        cost = cost + BOX * distance + GIOU * giou + FOCAL * masks["focal"]
+        cost = cost + DICE * (masks["dice"] - 1)  # [E, N]
         return [one[:, : len(t.masks)] for one, t in zip(cost[..., None], asked, strict=True)]
 
     def losses(
@@ -149,32 +152,27 @@ class OneObject(Objective):
         size: tuple[int, int],
     ) -> dict[str, Loss]:
         rows, queries = matched_pairs(indices, pred.scores.device)
-        positive = torch.zeros(pred.scores.shape[:3], dtype=torch.bool, device=rows.device)
-        positive[rows, :, queries] = torch.stack([t.visible for t in targets])[rows]  # [P, K]
-        matched = zip(cast(list[OneTarget], targets), indices, strict=True)
-        target_boxes = torch.cat(
-            [t.boxes[i.to(rows.device, non_blocking=True)] for t, (_, i) in matched]
-        )
+        positive = torch.zeros_like(pred.scores[..., 0])
+        positive[rows, :, queries] = torch.stack([t.visible for t in targets])[rows].float()
+        target_boxes = torch.cat([t.boxes for t in cast(list[OneTarget], targets)])  # [P, K, 4]
         boxes = cast(Tensor, pred.boxes)[rows, :, queries]
-        labels = positive[..., None].to(pred.scores.dtype)
-        truth = self.final.of(matched_masks(targets, indices))
-        sums = {
-            "reference": sigmoid_focal_loss(pred.scores, labels, ALPHA, GAMMA, reduction="sum"),
+        terms = {
+            "reference": focal_terms(pred.scores, positive[..., None]),
             # A frame without the object has a box of zeros as its target (released behaviour).
-            "box": (boxes - target_boxes).abs().sum(-1).sum(),
-            "giou": giou_distance(boxes, target_boxes).sum(),
-            **self.mask_sums(masks, truth),
+            "box": (boxes - target_boxes).abs(),
+            "giou": giou_distance(boxes, target_boxes),
+            **self.clip_terms(masks, targets, self.final),
         }
-        return {name: self.weighted(name, value) for name, value in sums.items()}
+        return {name: self.weighted(name, value) for name, value in terms.items()}
 
-    def mask_sums(self, logits: Tensor, truth: Tensor) -> dict[str, Tensor]:
-        """Compute `focal` and `dice` over each pair's whole clip: [P, K, h, w] twice -> scalars."""
-        logits, truth = logits.flatten(1, 2), truth.flatten(1, 2)  # [P, K * h, w]
-        return {"focal": focal_loss(logits, truth), "dice": dice_loss(logits, truth)}
+    def clip_terms(self, logits: Tensor, targets: list[Targets], grid: Grid) -> dict[str, Tensor]:
+        """Compute `focal` and `dice` over each pair's whole clip: [P, K, h, w] -> [P] twice."""
+        truth = grid.of(torch.cat([target.masks for target in targets]))
+        return self.mask_terms(logits.flatten(1, 2), truth.flatten(1, 2))  # [P, K * h, w]
 
-    def weighted(self, name: str, value: Tensor) -> Loss:
-        """Return a loss with the weight that params.yaml gives it by this name."""
-        return Loss(value, "visible_frames", getattr(self.params, name))
+    def weighted(self, name: str, terms: Tensor) -> Loss:
+        """Return `Loss.of` these terms, with the weight that params.yaml gives it by this name."""
+        return Loss.of(terms, "visible_frames", getattr(self.params, name))
 
     def encoder_losses(
         self, outputs: list[tuple[Tensor, ...]], targets: list[Targets], strides: list[int]
@@ -200,33 +198,19 @@ def class_cost(scores: Tensor, visible: Tensor) -> Tensor:
     return ((yes - no) * visible[..., None]).sum(-2) / visible.sum(-1, keepdim=True).clamp(min=1)
 
 
-def mask_costs(logits: Tensor, mask: Tensor) -> tuple[Tensor, Tensor]:
-    """Focal loss and minus the dice coefficient over the whole clip.
-
-    Logits [..., K, N, h, w] and mask [..., K, h, w] -> two of [..., N].
-    """
-    logits = logits.transpose(-4, -3).flatten(-3)  # [..., K, N, h, w] -> [..., N, K * h * w]
-    wanted = mask.flatten(-3)[..., None, :]
-    focal = sigmoid_focal_loss(logits, wanted.expand_as(logits), ALPHA, GAMMA).mean(-1)
-    probability = logits.sigmoid()
-    overlap = (probability * wanted).sum(-1)
-    return focal, -(2 * overlap + 1) / (probability.sum(-1) + wanted.sum(-1) + 1)
-
-
-def boxes_of_masks(masks: Tensor) -> Tensor:
+def boxes_of_masks(masks: Tensor, sides: Tensor) -> Tensor:
     """Return the box of each mask.
 
     A box goes from the INDEX of its first pixel to that of its last, so each side is one pixel
-    too short, and a single pixel has no area (ReferFormer and SgMg). Bool
-    [..., H, W] -> float32 [..., 4], cxcywh in parts of W and H; zeros for an empty mask.
+    too short, and a single pixel has no area (ReferFormer and SgMg). [..., H, W] -> float32
+    [..., 4], cxcywh in parts of `sides` [..., 4] (width, height, twice); zeros for an empty mask.
     """
     height, width = masks.shape[-2:]
     # Not torchvision's `masks_to_boxes`, whose earlier versions fail on an empty mask.
     each = masks.reshape(-1, height, width).bool()
     (left, right), (top, bottom) = _extent(each.any(1)), _extent(each.any(2))
-    boxes = torch.stack([left, top, right, bottom], 1).float()
-    scale = tensor_like([width, height, width, height], boxes)
-    return box_convert(boxes / scale, "xyxy", "cxcywh").view(*masks.shape[:-2], 4)
+    boxes = torch.stack([left, top, right, bottom], 1).view(*masks.shape[:-2], 4)
+    return box_convert(boxes / sides, "xyxy", "cxcywh")
 
 
 def _extent(covered: Tensor) -> tuple[Tensor, Tensor]:
@@ -242,13 +226,16 @@ def giou_distance(boxes: Tensor, others: Tensor) -> Tensor:
     It lies in 0 to 2 and is finite for boxes without an area. torchvision's
     `generalized_box_iou_loss` makes a GPU wait, as does the gradient of `prod`.
     """
-    (start, end), (other_start, other_end) = (
-        box_convert(x, "cxcywh", "xyxy").split(2, -1) for x in (boxes, others)
-    )
+    (start, end, area), (other_start, other_end, other_area) = map(_corners, (boxes, others))
     overlap = (torch.min(end, other_end) - torch.max(start, other_start)).clamp(min=0)
     hull = torch.max(end, other_end) - torch.min(start, other_start)
-    inside, whole, area, other_area = (
-        sides[..., 0] * sides[..., 1] for sides in (overlap, hull, boxes[..., 2:], others[..., 2:])
-    )
+    inside, whole = (torch.mul(*sides.unbind(-1)) for sides in (overlap, hull))
     union = area + other_area - inside
     return 1 - inside / (union + EPSILON) + (whole - union) / (whole + EPSILON)
+
+
+def _corners(boxes: Tensor) -> tuple[Tensor, Tensor, Tensor]:
+    """Return the upper left and lower right corners [..., 2] of boxes [..., 4], and the areas."""
+    centres, sides = boxes.chunk(2, -1)
+    area = torch.mul(*sides.unbind(-1))
+    return centres.sub(sides, alpha=0.5), centres.add(sides, alpha=0.5), area

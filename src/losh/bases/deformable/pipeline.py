@@ -171,16 +171,20 @@ class DeformablePipeline(RVOSPipeline):
         given = tokens.maps(memory)[: self.input_projections.num_backbone_levels]
         features = self.mask_features(given, video, text)
         sizes = video.clip_sizes.repeat_interleave(frames, 0)  # [M, 2]
-        preds = []
         read = slice(-1 if last_only else 0, None)
-        for layer, class_head in zip(layers[read], self.class_heads[read], strict=True):
-            queries = layer.states.float()
-            with torch.autocast(memory.device.type, enabled=False):
-                scores = class_head(queries)
-                masks = self._masks(layer, features, sizes)
-            pred = LayerPred(scores, masks, layer.boxes, queries=queries)
-            preds.append(pred.each(lambda x: x.unflatten(0, (clips, frames))))
-        return preds
+        layers = [Decoded(layer.states.float(), layer.boxes) for layer in layers[read]]
+        with torch.autocast(memory.device.type, enabled=False):
+            heads = zip(layers, self.class_heads[read], strict=True)
+            scores = [head(layer.states) for layer, head in heads]
+            # The layers share the masks' head, so their queries go through it together.
+            states = torch.cat([layer.states for layer in layers], 1)
+            boxes = torch.cat([layer.boxes for layer in layers], 1)
+            masks = self._masks(Decoded(states, boxes), features, sizes).chunk(len(layers), 1)
+        preds = (
+            LayerPred(score, mask, layer.boxes, queries=layer.states)
+            for score, mask, layer in zip(scores, masks, layers, strict=True)
+        )
+        return [pred.each(lambda x: x.unflatten(0, (clips, frames))) for pred in preds]
 
     def _masks(self, layer: Decoded, features: Tensor, sizes: Tensor) -> Tensor:
         """Make the masks, [M, N, h, w], by each query's convolutions.
@@ -190,7 +194,7 @@ class DeformablePipeline(RVOSPipeline):
         shape = size_of(features.shape[-2:])
         centres = layer.boxes.detach()[..., :2]
         offsets = cell_offsets(centres, sizes, shape, self.mask_stride)
-        parameters = self.controller(layer.states.float())
+        parameters = self.controller(layer.states)
         cells = dynamic_masks(features, parameters, self.mask_layers, offsets)
         return F.pixel_shuffle(cells, round(self.mask_layers[-1] ** 0.5)).squeeze(2)
 

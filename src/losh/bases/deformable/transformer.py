@@ -19,8 +19,10 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from losh.core.params import DeformableParams
+from losh.networks.constants import kept_by_shape, tensor_like
+from losh.networks.kernels import can_fuse
 from losh.networks.losh.layers import Attention, feed_forward
-from losh.networks.losh.structures import Tokens, tensor_like
+from losh.networks.losh.structures import Tokens
 from losh.networks.products import with_fast_products
 
 
@@ -29,12 +31,26 @@ def valid_parts(pad: Tensor, shapes: Sequence[tuple[int, int]]) -> Tensor:
 
     It is 1 where all of pad [M, S] is padding: what follows is meaningless, but finite.
     """
-    parts = []
-    for part, (h, w) in zip(pad.split([h * w for h, w in shapes], 1), shapes, strict=True):
-        inside = ~part.unflatten(1, (h, w))  # [M, h, w]; padding is below and to the right
-        parts.append(torch.stack([inside[:, 0].sum(1) / w, inside[:, :, 0].sum(1) / h], -1))
-    valid = torch.stack(parts, 1)
-    return valid.where(valid > 0, torch.ones_like(valid))
+    on_edges, sides = _edges(pad, tuple(shapes))
+    valid = (on_edges & ~pad[:, None, None]).sum(3) / sides
+    return valid.masked_fill(valid == 0, 1)
+
+
+@kept_by_shape()
+def _edges(device: torch.device, shapes: tuple[tuple[int, int], ...]) -> tuple[Tensor, Tensor]:
+    """Return each level's first row and first column, bool [levels, 2, S], and their lengths."""
+    level, centres = _cells(torch.empty(0, device=device), shapes)
+    own = level == torch.arange(len(shapes), device=device)[:, None, None]
+    on_edges = own & (centres.T.flip(0) < 1)  # padding is below and to the right
+    return on_edges, on_edges.sum(2)
+
+
+@kept_by_shape()
+def _cells(device: torch.device, shapes: tuple[tuple[int, int], ...]) -> tuple[Tensor, Tensor]:
+    """Return each cell's level, long [S], and its centre (x, y) there in cells, [S, 2]."""
+    grids = [torch.cartesian_prod(*(torch.arange(n, device=device) for n in x)) for x in shapes]
+    levels = [torch.full_like(grid[:, 0], level) for level, grid in enumerate(grids)]
+    return torch.cat(levels), torch.cat(grids).flip(1) + 0.5
 
 
 def cell_centres(valid: Tensor, shapes: Sequence[tuple[int, int]]) -> Tensor:
@@ -43,14 +59,9 @@ def cell_centres(valid: Tensor, shapes: Sequence[tuple[int, int]]) -> Tensor:
     Positions are relative to the picture without padding: where rounding makes the padded part of a
     level a little larger, they move a little inwards. `valid` is that of `valid_parts`.
     """
-    centres = []
-    for level, (h, w) in enumerate(shapes):
-        rows = torch.arange(h, dtype=torch.float32, device=valid.device) + 0.5
-        columns = torch.arange(w, dtype=torch.float32, device=valid.device) + 0.5
-        grid = torch.stack(torch.meshgrid(columns, rows, indexing="xy"), -1)  # [h, w, (x, y)]
-        size = valid[:, level] * tensor_like([w, h], valid)
-        centres.append(grid.flatten(0, 1) / size[:, None])  # [M, h * w, 2]
-    return torch.cat(centres, 1)[:, :, None] * valid[:, None]
+    level, centres = _cells(valid, tuple(shapes))
+    sizes = valid * tensor_like([(w, h) for h, w in shapes], valid)
+    return (centres / sizes[:, level])[:, :, None] * valid[:, None]
 
 
 class DeformableAttention(nn.Module):
@@ -123,15 +134,21 @@ class DeformableAttention(nn.Module):
         Returns:
             [M, N, heads * d].
         """
+        if can_fuse(value, value.shape[3]):
+            from losh.networks.kernels.deformable import sample
+
+            sides = [side for shape in shapes for side in shape]
+            return sample(value.contiguous(), points.contiguous(), weights.contiguous(), sides)
         maps = value.permute(0, 2, 3, 1).flatten(0, 1)  # [M * heads, d, S]
         grids = (2 * points - 1).permute(0, 2, 3, 4, 1, 5).flatten(0, 1)
         weights = weights.permute(0, 2, 3, 4, 1).flatten(0, 1)  # [M * heads, levels, P, N]
         sums = []
-        for level, part in enumerate(maps.split([h * w for h, w in shapes], 2)):
-            samples = F.grid_sample(
-                part.unflatten(2, shapes[level]), grids[:, level], align_corners=False
-            )
-            sums.append((samples * weights[:, level, None]).sum(2))  # [M * heads, d, N]
+        parts = maps.split([h * w for h, w in shapes], 2)
+        for shape, part, grid, weight in zip(
+            shapes, parts, grids.unbind(1), weights.unbind(1), strict=True
+        ):
+            samples = F.grid_sample(part.unflatten(2, shape), grid, align_corners=False)
+            sums.append((samples * weight[:, None]).sum(2))  # [M * heads, d, N]
         whole = torch.stack(sums).sum(0).unflatten(0, (len(value), -1))
         return whole.permute(0, 3, 1, 2).flatten(2)
 
@@ -142,9 +159,9 @@ class DeformableAttention(nn.Module):
         reference = reference[:, :, None, :, None]  # [M, N, 1, levels, 1, 2 or 4]
         if reference.shape[-1] == 2:
             # Written out for each point: a CPU is slow to broadcast over rows of two numbers.
-            cells = tensor_like([[[w, h]] * self.points for h, w in shapes], offsets)
-            return reference.repeat(1, 1, 1, 1, self.points, 1) + offsets / cells
-        return reference[..., :2] + offsets / self.points * reference[..., 2:] * 0.5
+            cells = tensor_like([((w, h),) * self.points for h, w in shapes], offsets)
+            return reference.repeat(1, 1, 1, 1, self.points, 1).addcdiv(offsets, cells)
+        return reference[..., :2].addcmul(offsets, reference[..., 2:], value=0.5 / self.points)
 
 
 class DeformableEncoderLayer(nn.Module):

@@ -5,7 +5,7 @@ Each query makes its mask by a kernel on the features of a spatial decoder.
 
 from collections.abc import Sequence
 from dataclasses import replace
-from itertools import pairwise
+from itertools import accumulate, pairwise
 
 import torch
 import torch.nn.functional as F
@@ -13,6 +13,7 @@ from torch import Tensor, nn
 
 from losh.bases.mttr.parameters import Losses, Parameters
 from losh.core.params import ModelParams
+from losh.networks.constants import tensor_like
 from losh.networks.losh.contract import Objective, RVOSPipeline
 from losh.networks.losh.layers import (
     DecoderLayer,
@@ -25,11 +26,10 @@ from losh.networks.losh.layers import (
 from losh.networks.losh.losses import (
     Loss,
     covered,
-    dice_loss,
     encoder_loss,
-    focal_loss,
     frame_chunks,
     matched_masks,
+    matched_pairs,
     resized,
 )
 from losh.networks.losh.structures import Indices, LayerPred, Targets, TextFeats, Tokens, VideoFeats
@@ -183,6 +183,8 @@ be switched off."""
 class MTTRObjective(Objective):
     """Targets are all instances of the annotated frames; an index says which one is referred to."""
 
+    stacks = True
+
     def __init__(self, params: Losses) -> None:
         self.params = params
 
@@ -222,21 +224,21 @@ class MTTRObjective(Objective):
         where the instance is the referred one and visible, else "no object". dice is minus the
         dice coefficient.
         """
-        grid = self.comparison_size(size)
-        probability = pred.scores.softmax(-1)
-        costs = []
-        for b, target in enumerate(targets):
-            referred, no_object = probability[b].permute(2, 0, 1)  # [K, N, 2] -> two of [K, N]
-            masks = target.masks
-            cost = -REFERENCE * no_object.mean(0)[:, None].repeat(1, len(masks))  # [N, n]
-            if 0 <= target.referred < len(masks):
-                visible = target.visible.to(referred.device, non_blocking=True)[:, None]
-                right = torch.where(visible, referred, no_object)
-                cost[:, target.referred] = -REFERENCE * right.mean(0)
-            chunks = frame_chunks(pred.masks[b], grid)
-            dice = [_dice_coefficients(pred.masks[b, k], masks[:, k], grid) for k in chunks]
-            costs.append(cost - DICE * torch.cat(dice).mean(0))
-        return costs
+        grid, counts = self.comparison_size(size), [len(t.masks) for t in targets]
+        masks, places = torch.cat([t.masks for t in targets]), range(max(counts))
+        # All get equally many instances. The costs of the surplus ones are dropped below.
+        firsts = accumulate(counts[:-1], initial=0)
+        rows = [tuple(min(first + i, len(masks) - 1) for i in places) for first in firsts]
+        truth = masks[tensor_like(rows, masks, torch.long)].transpose(1, 2).flatten(0, 1)
+        logits = pred.masks.flatten(0, 1)
+        chunks = frame_chunks(logits, grid, self.budget)
+        dice = torch.cat([_dice_coefficients(logits[k], truth[k], grid) for k in chunks])
+        is_referred = [tuple(i == t.referred for i in places) for t in targets]
+        is_positive = torch.stack([t.visible for t in targets])[..., None, None]
+        is_positive = is_positive & tensor_like(is_referred, is_positive)[:, None, None]
+        right = torch.where(is_positive, *pred.scores.softmax(-1).split(1, -1))  # [E, K, N, n]
+        cost = -REFERENCE * right.mean(1) - DICE * dice.view(right.shape).mean(1)
+        return [one[:, :n] for one, n in zip(cost, counts, strict=True)]
 
     def losses(
         self,
@@ -247,14 +249,14 @@ class MTTRObjective(Objective):
         size: tuple[int, int],
     ) -> dict[str, Loss]:
         """See Objective: `reference` is summed over frames, `focal` and `dice` over pairs."""
-        weights, sums = self.params, {}
+        weights = self.params
         reference = reference_loss(pred.scores, targets, indices, weights.no_object)
-        sums["reference"] = Loss(reference, "frames", weights.reference)
+        sums = {"reference": Loss.of(reference, "frames", weights.reference)}
         if weights.focal or weights.dice:
             logits = resized(masks.flatten(0, 1)[:, None], self.comparison_size(size))[:, 0]
             truth = matched_masks(targets, indices).flatten(0, 1)
-            sums["focal"] = Loss(focal_loss(logits, truth), "masks", weights.focal)
-            sums["dice"] = Loss(dice_loss(logits, truth), "masks", weights.dice)
+            for name, terms in self.mask_terms(logits, truth).items():
+                sums[name] = Loss.of(terms, "masks", getattr(weights, name))
         return sums
 
     def encoder_losses(
@@ -266,10 +268,10 @@ class MTTRObjective(Objective):
 
 
 def _dice_coefficients(logits: Tensor, masks: Tensor, grid: tuple[int, int]) -> Tensor:
-    """Compare logits [K, N, h, w] with masks [n, K, *grid], frame by frame -> [K, N, n]."""
+    """Compare logits [K, N, h, w] with masks [K, n, *grid], frame by frame -> [K, N, n]."""
     sigma = resized(logits, grid).sigmoid_()
-    overlap = torch.einsum("kqhw,jkhw->kqj", sigma, masks)
-    area = sigma.sum((2, 3))[:, :, None] + masks.sum((2, 3)).T[:, None]
+    overlap = torch.einsum("kqhw,kjhw->kqj", sigma, masks)
+    area = sigma.sum((2, 3))[:, :, None] + masks.sum((2, 3))[:, None]
     return (2 * overlap + 1) / (area + 1)
 
 
@@ -287,17 +289,15 @@ def reference_loss(
         no_object: class weight of all other queries.
 
     Returns:
-        Scalar: the sum over clips, frames and queries.
+        [B]: the sum over frames and queries.
     """
-    positive = torch.zeros(scores.shape[:3], dtype=torch.bool, device=scores.device)
-    weight = torch.full(scores.shape[:3], no_object, device=scores.device)
-    for b, (target, (query, instance)) in enumerate(zip(targets, indices, strict=True)):
-        for chosen, matched in zip(query.tolist(), instance.tolist(), strict=True):
-            if matched == target.referred:
-                positive[b, :, chosen] = target.visible.to(scores.device, non_blocking=True)
-                weight[b, :, chosen] = 1.0
-    log_p = scores.log_softmax(-1)
-    return -(weight * torch.where(positive, log_p[..., 0], log_p[..., 1])).sum()
+    rows, queries = matched_pairs(indices, scores.device)
+    instances = torch.cat([i for _, i in indices]).to(scores.device, non_blocking=True)
+    chosen = torch.zeros_like(scores[:, 0, :, 0], dtype=torch.bool)  # [B, N]
+    chosen[rows, queries] = instances == tensor_like([t.referred for t in targets], rows)[rows]
+    positive = chosen[:, None] & torch.stack([t.visible for t in targets])[..., None]
+    log_p = torch.where(positive, *scores.log_softmax(-1).unbind(-1))
+    return -(torch.where(chosen, 1.0, no_object)[:, None] * log_p).sum((1, 2))
 
 
 Pipeline = MTTR

@@ -28,8 +28,9 @@ from losh.core.runtime.manifests import OVERWRITE
 from losh.core.runtime.state_dicts import CONVERSION, largest_parts, read_checkpoint, state_dict_in
 from losh.core.runtime.tensor_files import UNREADABLE, reason_of
 from losh.errors import UserError, some_of
-from losh.networks.backbones.video_swin import WindowAttention, relative_position_index
+from losh.networks.backbones.video_swin import WindowAttention
 from losh.networks.backbones.weights import few_of, misfits
+from losh.networks.backbones.windows import relative_positions
 from losh.networks.losh.checkpoint import load_model, model_from, read_model_file, save_model
 from losh.networks.losh.files import OWN_WEIGHTS
 from losh.networks.losh.header import LEARNT, learnt_by, learnt_entry
@@ -187,7 +188,7 @@ def _renamed(model: LoSh, form: ReleasedFormat) -> Weights:
         state[theirs] = value
         if theirs.endswith(TABLE):
             attention = cast(WindowAttention, model.get_submodule(name.rpartition(".")[0]))
-            state[theirs.replace(TABLE, INDEX)] = relative_position_index(attention.window)
+            state[theirs.replace(TABLE, INDEX)] = torch.tensor(relative_positions(attention.window))
     if not form.resnets and not any(name.endswith(INDEX) for name in state):
         raise UserError(
             "the released format has no backbone but Video-Swin",

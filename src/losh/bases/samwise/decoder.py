@@ -11,6 +11,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from losh.networks.constants import kept_by_shape
+
 VISIBLE = 10.0
 """The logit of every object where there is no object score (released behaviour)."""
 
@@ -67,9 +69,8 @@ class MaskDecoder(nn.Module):
         first = torch.cat([table.weight for table in fixed]).expand(len(prompt), -1, -1)
         start, at = torch.cat([first, prompt[:, None]], 1)[:, None], 2 if object_score else 1
         cells = image.flatten(2).transpose(1, 2)[:, None] + self.no_mask.weight
-        rows, columns = ((torch.arange(n, device=image.device) + 0.5) / n for n in image.shape[2:])
         with torch.autocast(image.device.type, enabled=False):  # its angles need float32
-            code = self.position(torch.cartesian_prod(rows, columns).flip(1))
+            code = self.position(_centres(image, *image.shape[2:]))
         states, two_way = [start], self.transformer
         for layer in two_way.layers:
             tokens, cells, _ = layer(states[-1], cells, start, code, None)
@@ -86,3 +87,10 @@ class MaskDecoder(nn.Module):
             score = object_score.head(tokens[:, 0]).float()
             pointer = torch.where(score > 0, pointer, object_score.absent)
         return Decoded(masks, score, pointer, states[1][:, 0, at])
+
+
+@kept_by_shape(16)
+def _centres(device: torch.device, height: int, width: int) -> Tensor:
+    """Return (x, y) of each cell's centre as parts of the map, [h w, 2]."""
+    rows, columns = ((torch.arange(n, device=device) + 0.5) / n for n in (height, width))
+    return torch.cartesian_prod(rows, columns).flip(1)

@@ -13,6 +13,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 
+from losh.networks.constants import kept_by_shape
 from losh.networks.losh.layers import sine_position
 
 FRAMES, POINTERS = 6, 15
@@ -48,14 +49,11 @@ class Memory(nn.Module):
         """Condition an image embedding [E, 256, h, w] on the bank -> the same shape."""
         if not bank.maps:
             return image + self.no_memory.view(-1, 1, 1)
-        no_pad = torch.zeros_like(image[:1, 0], dtype=torch.bool)
-        wide, narrow = (
-            sine_position(no_pad, n).flatten(2).transpose(1, 2)
-            for n in (image.shape[1], self.time.shape[3])
-        )
-        located = [x + narrow + time for x, time in zip(bank.maps, self.time, strict=False)]
-        keys, values = (torch.cat([*x, *bank.pointers], 1) for x in (located, bank.maps))
-        x, turns = image.flatten(2).transpose(1, 2) + 0.1 * wide, _rotations(image)
+        wide, narrow, turns = _codes(image, *image.shape[1:], self.time.shape[3])
+        maps = torch.stack([*bank.maps], 1)  # [E, frames, N, 64]
+        located = maps + narrow + self.time[: len(bank.maps), 0]
+        keys, values = (torch.cat([x.flatten(1, 2), *bank.pointers], 1) for x in (located, maps))
+        x = image.flatten(2).transpose(1, 2) + wide
         for layer in self.layers:
             x = layer(x, keys, values, turns, len(bank.maps))
         return self.norm(x).transpose(1, 2).unflatten(2, image.shape[2:])
@@ -94,8 +92,12 @@ def _attend(
     """
     q, k = _rotated(layer.q_proj(x), turns), layer.k_proj(keys)
     cells = maps * len(turns)
-    k = torch.cat([_rotated(k[:, :cells], turns), k[:, cells:]], 1)
-    if not x.is_cpu or values.shape[2] == k.shape[2]:
+    if cells < k.shape[1]:
+        of_maps, of_pointers = k.split([cells, k.shape[1] - cells], 1)
+        k = torch.cat([_rotated(of_maps, turns), of_pointers], 1)
+    else:
+        k = _rotated(k, turns)
+    if not x.is_cpu or values.shape[2] == k.shape[2] or k.shape[1] <= _BLOCK:
         mixed = F.scaled_dot_product_attention(q[:, None], k[:, None], values[:, None].to(q))[:, 0]
         return layer.o_proj(layer.v_proj(mixed))
     # The CPU's fused kernel takes only values as wide as the keys; the other keeps all scores.
@@ -116,13 +118,21 @@ def _mix(q: Tensor, k: Tensor, v: Tensor) -> Tensor:
     return (torch.stack(weights).softmax(0) * torch.stack(parts)).sum(0)
 
 
-def _rotations(image: Tensor) -> Tensor:
-    """Return the axial rotary code of a map's cells, columns first: complex [N, channels / 2]."""
-    count = image.shape[1] // 4
-    rates = 10000.0 ** -(torch.arange(count, device=image.device) / count)
-    rows, columns = (torch.arange(n, device=image.device) for n in image.shape[2:])
+@kept_by_shape(16)
+def _codes(
+    device: torch.device, channels: int, height: int, width: int, narrow: int
+) -> tuple[Tensor, Tensor, Tensor]:
+    """Return the position codes of a map's cells.
+
+    They are the image's [1, N, channels], the memory's [1, N, narrow], and the axial rotary code,
+    columns first: complex [N, channels / 2].
+    """
+    no_pad = torch.zeros(1, height, width, dtype=torch.bool, device=device)
+    of_image, of_memory = (sine_position(no_pad, n).flatten(2).mT for n in (channels, narrow))
+    rates = 10000.0 ** -(torch.arange(channels // 4, device=device) / (channels // 4))
+    rows, columns = (torch.arange(n, device=device) for n in (height, width))
     angles = (torch.cartesian_prod(rows, columns).flip(1)[..., None] * rates).flatten(1)
-    return torch.polar(torch.ones_like(angles), angles)
+    return 0.1 * of_image, of_memory, torch.polar(torch.ones_like(angles), angles)
 
 
 def _rotated(x: Tensor, turns: Tensor) -> Tensor:

@@ -1,13 +1,16 @@
 """SAMWISE's losses: one mask for each sentence, and the correction head's decisions."""
 
+from itertools import groupby
+
 import torch
 import torch.nn.functional as F
 from torch import Tensor
 
 from losh.bases.samwise.parameters import Losses
-from losh.networks.losh.losses import Loss, dice_loss, focal_loss, resized
+from losh.networks.constants import tensor_like
+from losh.networks.losh.losses import Loss, resized
 from losh.networks.losh.objective import Objective
-from losh.networks.losh.structures import Indices, LayerPred, Targets, tensor_like
+from losh.networks.losh.structures import Indices, LayerPred, Targets
 
 IGNORED = -1
 """The label of a frame that does not train the correction head."""
@@ -21,6 +24,8 @@ class ClipObjective(Objective):
     stretches its predictions over them, which shifts them unless the sides are such multiples.
     """
 
+    stacks = True
+
     def __init__(self, weights: Losses) -> None:
         self.weights = weights
 
@@ -30,7 +35,7 @@ class ClipObjective(Objective):
     def match_cost(
         self, pred: LayerPred, targets: list[Targets], size: tuple[int, int]
     ) -> list[Tensor]:
-        return [pred.masks.new_zeros(1, 1) for _ in targets]  # there is one query
+        return [pred.masks.new_zeros(1, 1)] * len(targets)  # there is one query
 
     def losses(
         self,
@@ -41,23 +46,23 @@ class ClipObjective(Objective):
         size: tuple[int, int],
     ) -> dict[str, Loss]:
         """See Objective. `pred.state` holds the correction head's logits and labels, if it ran."""
-        sums = dict.fromkeys(("focal", "dice"), masks.new_zeros(()))
-        for logits, target in zip(masks, targets, strict=True):
-            height, width = target.masks.shape[2:]
-            volume = resized(logits[None], size)[..., :height, :width].flatten(1, 2)
-            truth = target.masks.flatten(1, 2)
-            sums["focal"] = sums["focal"] + focal_loss(volume, truth)
-            sums["dice"] = sums["dice"] + dice_loss(volume, truth)
+        runs = [[*run] for _, run in groupby((t.masks for t in targets), Tensor.size)]
+        of_runs = []
+        for logits, run in zip(resized(masks, size).split([*map(len, runs)]), runs, strict=True):
+            truth = torch.cat(run)
+            volume = logits[..., : truth.shape[2], : truth.shape[3]]
+            of_runs.append(self.mask_terms(volume.flatten(1, 2), truth.flatten(1, 2)))
+        terms = {name: torch.cat([run[name] for run in of_runs]) for name in of_runs[0]}
         if pred.state:
-            sums["correction"] = _correction_loss(*(x[:, :, 0] for x in pred.state))
-        return {name: Loss(x, "clips", getattr(self.weights, name)) for name, x in sums.items()}
+            terms["correction"] = _correction_loss(*(x[:, :, 0] for x in pred.state))
+        return {name: Loss.of(x, "clips", getattr(self.weights, name)) for name, x in terms.items()}
 
 
 def _correction_loss(logits: Tensor, labels: Tensor) -> Tensor:
-    """Sum each clip's cross-entropy, in which a switch counts twice: [E, K, 2] and long [E, K]."""
+    """Compute cross-entropies in which a switch counts twice: [E, K, 2], long [E, K] -> [E]."""
     weights = tensor_like([1, 2], logits)
     each = F.cross_entropy(logits.movedim(2, 1), labels, weights, None, IGNORED, reduction="none")
-    return (each.sum(1) / (labels + 1).sum(1).clamp(min=1)).sum()  # labels + 1 are the weights
+    return each.sum(1) / (labels + 1).sum(1).clamp(min=1)  # labels + 1 are the weights
 
 
 def switch_labels(tracked: Tensor, fresh: Tensor, fresh_score: Tensor) -> Tensor:

@@ -16,7 +16,7 @@ from losh.core.params import BackboneParams
 from losh.errors import UserError
 from losh.networks.backbones.backbone import Backbone
 from losh.networks.backbones.weights import checkpoint_identity
-from losh.networks.losh.layers import recompute
+from losh.networks.constants import is_traced
 from losh.networks.pretrained.hiera import trim_attention
 from losh.networks.pretrained.weights import find_weights
 from losh.networks.products import with_fast_products
@@ -63,13 +63,17 @@ class Sam2(Backbone):
         """Run Hiera's stages 1 and 2 on images [M, 3, H, W], which are zero in `pad` [M, H, W].
 
         Their attention stays within tiles. So a tile of nothing but padding is the same in all
-        images, and runs once (ours).
+        images, and a CPU runs it once (ours). A GPU would wait to learn which tiles these are.
 
         Returns:
             The decoder's skip map at stride 4, and the output of stage 2.
         """
         cells = self.hiera.patch_embed(images)
-        tiles = _tiles(cells + self.hiera._get_pos_embed(cells.shape[1:3]))
+        cells = cells + self.hiera._get_pos_embed(cells.shape[1:3])
+        if not images.is_cpu or is_traced(images):
+            first = self.stage(0, cells)
+            return self.skip(0, first), self.stage(1, first)
+        tiles = _tiles(cells)
         reached = F.max_pool2d((~pad).any(0)[None].float(), 7, 4, 3)  # as the patch embedding
         shown = F.max_pool2d(reached, TILE // 4)[0] > 0
         own, shared = tiles[:, shown], tiles[0, ~shown]
@@ -89,7 +93,7 @@ class Sam2(Backbone):
             for block in self.hiera.blocks[self._edges[index] : self._edges[index + 1]]:
                 part = block(part)
             outputs.append(part)
-        return torch.cat(outputs)
+        return torch.cat(outputs) if len(outputs) > 1 else outputs[0]
 
     def skip(self, index: int, x: Tensor) -> Tensor:
         """Turn the output of stage 0 or 1 into the map that the mask decoder adds."""
@@ -100,8 +104,8 @@ class Sam2(Backbone):
         coarse = F.interpolate(self.laterals[0](fourth.movedim(3, 1)), scale_factor=2)
         return self.laterals[1](third.movedim(3, 1)) + coarse
 
-    def checkpoint_blocks(self) -> None:
-        recompute([*self.hiera.blocks, *self.memory.layers, self.memory.encoder])
+    def repeated_blocks(self) -> list[nn.Module]:
+        return [*self.hiera.blocks, *self.memory.layers, self.memory.encoder]
 
 
 def _tiles(cells: Tensor) -> Tensor:

@@ -18,9 +18,10 @@ from losh.bases.deformable.objective import Grid, OneObject
 from losh.bases.deformable.pipeline import DeformablePipeline
 from losh.bases.sgmg.parameters import Losses, Parameters
 from losh.core.params import ModelParams
+from losh.networks.constants import kept_by_shape
 from losh.networks.losh.contract import StraightToOriginal
 from losh.networks.losh.layers import TextProjection
-from losh.networks.losh.losses import Loss, matched_masks, matched_pairs
+from losh.networks.losh.losses import Loss, matched_pairs
 from losh.networks.losh.structures import (
     Indices,
     InputFormat,
@@ -99,6 +100,8 @@ class SgMgObjective(OneObject):
     `dice_low`).
     """
 
+    stacks = True
+
     def __init__(self, params: Losses) -> None:
         super().__init__(params, matched=LOW, final=FULL)
 
@@ -111,8 +114,7 @@ class SgMgObjective(OneObject):
         size: tuple[int, int],
     ) -> dict[str, Loss]:
         rows, queries = matched_pairs(indices, pred.scores.device)
-        truth = LOW.of(matched_masks(targets, indices))
-        low = self.mask_sums(pred.masks[rows, :, queries], truth)
+        low = self.clip_terms(pred.masks[rows, :, queries], targets, LOW)
         return super().losses(pred, masks, targets, indices, size) | {
             f"{name}_low": self.weighted(f"{name}_low", value) for name, value in low.items()
         }
@@ -160,14 +162,16 @@ def summed(levels: Sequence[Tensor]) -> Tensor:
         total = levels[0].to(dtype)
         for level in levels[1:]:
             x = level.to(dtype)
-            rows, columns = _bicubic(x.shape[-2], height, x), _bicubic(x.shape[-1], width, x)
+            rows = _bicubic(x, x.shape[-2], height, dtype)
+            columns = _bicubic(x, x.shape[-1], width, dtype)
             total = total + rows @ (x @ columns.T)
     return total.to(levels[0].dtype)
 
 
-def _bicubic(old: int, new: int, like: Tensor) -> Tensor:
+@kept_by_shape()
+def _bicubic(device: torch.device, old: int, new: int, dtype: torch.dtype) -> Tensor:
     """Return the matrix [new, old] that resizes one axis."""
-    identity = torch.eye(old, dtype=like.dtype, device=like.device)[None, None]
+    identity = torch.eye(old, dtype=dtype, device=device)[None, None]
     return F.interpolate(identity, size=(new, old), mode="bicubic", align_corners=False)[0, 0]
 
 
@@ -191,7 +195,8 @@ SIGMA = 7.0
 """Width of the Gaussian in cells of the finest level; published."""
 
 
-def gaussian(shape: tuple[int, int], device: torch.device) -> Tensor:
+@kept_by_shape()
+def gaussian(device: torch.device, shape: tuple[int, int]) -> Tensor:
     """Make the Gaussian [1, 1, h, w], 1 at (h // 2, w // 2).
 
     That is the HIGHEST frequency of a spectrum that is not shifted.
@@ -231,13 +236,13 @@ class LowFrequencyModulation(nn.Module):
         """
         shape = (x.shape[-2], x.shape[-1])
         if damping is None:
-            damping = gaussian(shape, x.device)
+            damping = gaussian(x, shape)
         elif damping.shape[-2:] != x.shape[-2:]:
             damping = F.interpolate(damping, size=shape, mode="bilinear", align_corners=False)
         with torch.autocast(x.device.type, enabled=False):
             x = x.float()
             # The mean of a convolution is the convolution of the means that its taps see.
-            edges = self.laplace(_tap_means(shape[0], x) @ (x @ _tap_means(shape[1], x).T))
+            edges = self.laplace(_tap_means(x, shape[0]) @ (x @ _tap_means(x, shape[1]).T))
             strength = self.strength(edges.flatten(1))[..., None, None]  # [M, 1, 1, 1]
             # [M, 2 C, h, w]: the real parts, then the imaginary ones
             spectrum = torch.view_as_real(torch.fft.fft2(x)).movedim(-1, 1).flatten(1, 2)
@@ -245,10 +250,11 @@ class LowFrequencyModulation(nn.Module):
             return x + torch.fft.ifft2(torch.complex(real, imaginary)).real, damping
 
 
-def _tap_means(side: int, like: Tensor) -> Tensor:
+@kept_by_shape()
+def _tap_means(device: torch.device, side: int) -> Tensor:
     """Return the matrix [3, side] that averages what each tap of an unpadded convolution reads."""
-    cells = torch.arange(side, device=like.device) - torch.arange(3, device=like.device)[:, None]
-    return ((cells >= 0) & (cells < side - 2)).to(like.dtype) / (side - 2)
+    cells = torch.arange(side, device=device) - torch.arange(3, device=device)[:, None]
+    return ((cells >= 0) & (cells < side - 2)) / (side - 2)
 
 
 def _modulated(modulations: nn.ModuleList, maps: list[Tensor]) -> list[Tensor]:

@@ -1,4 +1,4 @@
-"""Batches: which clips form each step, loading them ahead of the network, padding to one size."""
+"""Batches: which clips form each step, and loading them ahead of the network."""
 
 import atexit
 import contextlib
@@ -10,38 +10,29 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Generator, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Generator, Iterable, Iterator
+from dataclasses import replace
 from functools import partial
-from itertools import batched, zip_longest
+from itertools import batched, chain, islice
 from types import TracebackType
 from typing import Any
 
 import numpy as np
 import torch
-import torch.nn.functional as F
 from torch import Tensor
 from torch.utils.data import DataLoader, Dataset
 
 from losh.core.runtime.machine import loader_workers, whole_number
-from losh.data.clips.dataset import FLOW_STRIDE, ClipRequest, LoadedClip
-from losh.data.clips.samples import Sample
+from losh.data.clips.dataset import ClipRequest, LoadedClip
+from losh.data.clips.padding import Batch, PaddedClips, normalised, padded_bytes
 from losh.data.clips.shared_memory import fitting_workers, hand_over
 from losh.errors import UserError
-from losh.networks.losh.structures import (
-    IMAGENET,
-    ClipFlow,
-    Clips,
-    FrameSizes,
-    InputFormat,
-    Targets,
-    copy_to,
-    size_of,
-    stack_padded,
-)
+from losh.networks.losh.structures import IMAGENET, InputFormat, copy_to
 
 OPEN_FILES = 65536
 """That a process may have, where the system allows it."""
+_SAMPLED = 64
+"""First batches, whose largest stands for all in the estimate of shared memory."""
 
 
 class GlobalBatches:
@@ -122,19 +113,25 @@ class GlobalBatches:
 
 def load_batches(
     dataset: Dataset,
-    batches: Sequence[list[int]] | Sequence[list[ClipRequest]],
+    batches: Iterable[list[Any]],
     device: torch.device,
-) -> Generator[list[LoadedClip | UserError]]:
+    collate: Callable[[list[Any]], Any] | None = None,
+) -> Generator[Any]:
     """Load the clips of each batch, in order, in as many processes as suit the network's device.
 
     The processes end when the generator is exhausted or closed, and at the latest when this
     process exits. Small shared memory lowers their number, with a note.
+
+    Args:
+        collate: what a worker makes of a batch without errors; a GPU gets that in pinned memory.
+            Other batches come as lists of clips and of their UserErrors.
     """
-    workers = loader_workers(device)
+    workers, rest = loader_workers(device), iter(batches)
+    head = [*islice(rest, _SAMPLED)]
     # This process waits for the first batch in any case, and so learns the size of a clip.
-    first = [[dataset[request] for request in batches[0]]] if workers and batches else []
+    first = [[dataset[request] for request in head[0]]] if workers and head else []
     if first:
-        workers = fitting_workers(workers, first[0], max(map(len, batches)))
+        workers = fitting_workers(workers, first[0], max(map(len, head)))
     # Each loaded clip holds three open files, and the usual limit of 1,024 is soon reached.
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     most = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
@@ -142,9 +139,10 @@ def load_batches(
         resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, most), hard))
     loader = DataLoader(
         dataset,
-        batch_sampler=batches[len(first) :],
+        batch_sampler=chain(head[len(first) :], rest),
         num_workers=workers,
-        collate_fn=hand_over if workers else list,
+        collate_fn=partial(_collated, collate) if workers else list,
+        pin_memory=bool(collate and workers) and torch.cuda.is_initialized(),
         multiprocessing_context="fork" if workers else None,
         worker_init_fn=partial(_start_worker, os.getpid()),
     )
@@ -178,6 +176,11 @@ def load_batches(
         atexit.unregister(end_workers)
         # A clip's error keeps this frame, and the garbage collector would close the pipes twice.
         del loaded
+
+
+def _collated(collate: Callable[[list[Any]], Any] | None, items: list[Any]) -> Any:
+    has_errors = any(isinstance(item, UserError) for item in items)
+    return hand_over(items if has_errors or collate is None else collate(items))
 
 
 def _start_worker(parent: int, _: int) -> None:
@@ -234,29 +237,6 @@ def micro_batches(loaded: list[LoadedClip], limit: int | None = None) -> list[li
     return [[*part] for group in groups.values() for part in batched(group, limit, strict=False)]
 
 
-@dataclass
-class Batch:
-    """The input of a forward and backward pass, without the text features."""
-
-    clips: Clips
-    targets: list[Targets]
-    """One per expression."""
-    flow: ClipFlow | None
-    long: list[str]
-    """E expressions, clip by clip."""
-    short: list[str]
-    loaded: list[LoadedClip]
-
-    def samples(self) -> list[tuple[LoadedClip, Sample]]:
-        """Return each expression's clip and sample, in the order of `long`."""
-        return [(clip, sample) for clip in self.loaded for sample in clip.samples]
-
-    def sizes(self, clip: LoadedClip, original: tuple[int, int]) -> FrameSizes:
-        """Return what `Predictor.masks` needs for a clip's masks of the `original` size."""
-        padded = size_of(self.clips.frames.shape[-2:])
-        return FrameSizes(padded, size_of(clip.frames.shape[1:3]), original)
-
-
 def make_batch(
     loaded: list[LoadedClip], device: torch.device, input_format: InputFormat = IMAGENET
 ) -> Batch:
@@ -264,36 +244,7 @@ def make_batch(
 
     The base pipeline's `input_format` says how they are normalised and padded.
     """
-    frames, pad = pad_frames([clip.frames for clip in loaded], device, input_format)
-    annotated = torch.tensor([clip.samples[0].annotated for clip in loaded])
-    targets = []
-    for clip in loaded:
-        masks = copy_to(clip.masks, device)
-        fields: Any = clip.rows, clip.referred, clip.visible, clip.alike, clip.void, clip.boxes
-        targets += [
-            Targets(
-                masks if len(rows) == len(masks) else masks[rows],
-                rows.index(referred),
-                seen,
-                alike=tuple(rows.index(i) for i in alike if i in rows),
-                void=None if void is None else copy_to(void, device),
-                given_boxes=None if boxes is None else copy_to(boxes, device),
-            )
-            for rows, referred, seen, alike, void, boxes in zip_longest(*fields)
-        ]
-    counts = [len(clip.samples) for clip in loaded]
-    clip_of = torch.repeat_interleave(torch.arange(len(loaded)), torch.tensor(counts))
-    annotated, clip_of = (copy_to(x, device) for x in (annotated, clip_of))
-    cached = zip(*(clip.features for clip in loaded), strict=True)
-    features = tuple(copy_to(stack_padded(part), device) for part in cached)
-    return Batch(
-        Clips(frames, pad, annotated, clip_of if max(counts) > 1 else None, features),
-        targets,
-        _pad_flow(loaded, frames.shape[-2:], device),
-        [text for clip in loaded for text in clip.long],
-        [text for clip in loaded for text in clip.short],
-        loaded,
-    )
+    return replace(PaddedClips.of(loaded, input_format).batch(device), loaded=loaded)
 
 
 def pad_frames(
@@ -306,42 +257,6 @@ def pad_frames(
 
     Padding is zero after the normalisation, at the bottom and right. All clips have the same T.
     """
-    largest = [max(input_format.min_side, *(x.shape[axis] for x in frames)) for axis in (1, 2)]
-    height, width = (-(-side // input_format.multiple) * input_format.multiple for side in largest)
-    shape = len(frames), frames[0].shape[0]
-    batch = torch.zeros(*shape, 3, height, width, device=device)
-    pad = torch.ones(*shape, height, width, dtype=torch.bool, device=device)
-    mean, std = (
-        copy_to(torch.tensor(v), device).view(3, 1, 1)
-        for v in (input_format.mean, input_format.std)
-    )
-    for i, clip in enumerate(frames):
-        _, h, w, _ = clip.shape
-        # [T, H, W, 3] -> [T, 3, H, W]
-        pixels = copy_to(clip, device).permute(0, 3, 1, 2).contiguous()
-        batch[i, :, :, :h, :w].copy_(pixels).div_(255).sub_(mean).div_(std)
-        pad[i, :, :h, :w] = False
-    return batch, pad
-
-
-def _pad_flow(
-    loaded: list[LoadedClip], size: Sequence[int], device: torch.device
-) -> ClipFlow | None:
-    """Stack the clips' flow, padded with zeros to the grid of an input of this size."""
-    some = next((clip.flow for clip in loaded if clip.flow is not None), None)
-    if some is None:
-        return None
-    # A clip without flow gets neighbours that are not valid.
-    flows = [clip.flow or {key: np.zeros_like(x) for key, x in some.items()} for clip in loaded]
-    height, width = (-(-side // FLOW_STRIDE) for side in size)
-
-    def stacked(key: str) -> Tensor:
-        values = [torch.from_numpy(flow[key]) for flow in flows]
-        if key in ("forward", "backward"):
-            values = [F.pad(x, (0, width - x.shape[-1], 0, height - x.shape[-2])) for x in values]
-        return torch.stack(values)
-
-    forward, backward, neighbour = (
-        copy_to(stacked(key), device) for key in ("forward", "backward", "neighbour")
-    )
-    return ClipFlow(forward, backward, neighbour, stacked("valid"))
+    given = padded_bytes(frames, input_format), torch.tensor([x.shape[1:3] for x in frames])
+    pixels, sizes = (copy_to(x, device) for x in given)
+    return normalised(pixels, sizes, input_format)

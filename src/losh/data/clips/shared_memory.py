@@ -58,7 +58,7 @@ class _SharedMemory:
 _machine = cache(_SharedMemory)
 
 
-def hand_over(clips: list[Any]) -> Any:
+def hand_over(clips: Any) -> Any:
     """In a worker, move a batch into shared memory; without room, send it through the pipe.
 
     Clips differ in size, and other programs use shared memory too.

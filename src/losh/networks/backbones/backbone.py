@@ -46,8 +46,13 @@ class Backbone(nn.Module):
         """Return the modules of each stage; the first one includes the stem. By default one."""
         return [[self]]
 
+    def repeated_blocks(self) -> list[nn.Module]:
+        """Return the blocks that can be compiled or recomputed one by one; by default none."""
+        return []
+
     def checkpoint_blocks(self) -> None:
-        """Make all blocks run again in the backward pass, see `recompute`; by default none."""
+        """Make all blocks run again in the backward pass, see `recompute`."""
+        recompute(self.repeated_blocks())
 
     def freeze_stages(self, count: int) -> None:
         """Stop training the first `count` stages, so that no gradient is computed in them.
@@ -105,8 +110,8 @@ class ResNet(Backbone):
             maps = self.maxpool(self.relu(self.bn1(self.conv1(maps))))
         return getattr(self, self.stages[index])(maps).unflatten(0, x.shape[:2])
 
-    def checkpoint_blocks(self) -> None:
-        recompute(block for stage in self.stages for block in getattr(self, stage))
+    def repeated_blocks(self) -> list[nn.Module]:
+        return [block for stage in self.stages for block in getattr(self, stage)]
 
     def stage_modules(self) -> list[list[nn.Module]]:
         stages = [[getattr(self, stage)] for stage in self.stages]

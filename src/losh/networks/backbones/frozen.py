@@ -77,9 +77,6 @@ class FrozenBackbone(Backbone):
         first, *others = self.rescale
         return [[self.project, first], *([layer] for layer in others)]
 
-    def checkpoint_blocks(self) -> None:
-        """See Backbone; the frozen encoders keep no activations anyway."""
-
 
 def _rescaling(width: int, stride: int) -> nn.Module:
     if stride < STRIDE:

@@ -7,18 +7,13 @@ that exist (10 frames become 16). We compute no padding. Outputs at padded queri
 and all padded keys of a window are identical, so one padded key replaces them. Its bias is the log
 of their summed exponentials, which gives the same softmax.
 
-Shapes: B clips, T frames, H W feature cells, C channels; M windows, N cells of a full window, n of
-them real, h attention heads, R displacements within a window (rows of the bias table). Features are
-channels-last, [B, T, H, W, C].
+Shapes: B clips, T frames, H W feature cells, C channels; M windows of n cells, h attention heads,
+R displacements within a window (rows of the bias table). Features are channels-last.
 """
 
-import functools
-import itertools
-import math
 from collections import OrderedDict
 from typing import Any, cast
 
-import numpy as np
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
@@ -28,79 +23,11 @@ from torchvision.ops import stochastic_depth
 
 from losh.core.params import BackboneParams
 from losh.networks.backbones.backbone import Backbone, MotionBranch
-from losh.networks.losh.layers import recompute
-from losh.networks.losh.structures import copy_to
+from losh.networks.backbones.windows import Size3, displacements, grouped_windows
+from losh.networks.kernels import can_fuse
 
 MASKED = -1000.0
 """Logit of two tokens of different regions. The published -100 gives denormals, slow on a CPU."""
-
-Size3 = tuple[int, int, int]
-AxisCells = tuple[tuple[bool, bool], ...]
-"""The places of a window along one axis: (is a real cell, was rolled from the front to the end)."""
-
-
-def axis_windows(length: int, reach: int, shift: int) -> list[tuple[AxisCells, int]]:
-    """Cut an axis that is padded to whole windows, then rolled by `-shift`.
-
-    An axis of one window is neither padded nor rolled.
-
-    Returns:
-        Kinds of windows in their order along the axis, each with its number of windows.
-    """
-    if length <= reach:
-        reach, shift = length, 0
-    whole = length + -length % reach
-    counts: dict[AxisCells, int] = {}
-    for first in range(shift, whole + shift, reach):
-        cells = [cell % whole for cell in range(first, first + reach)]
-        places = tuple((cell < length, cell < shift) for cell in cells)
-        counts[places] = counts.get(places, 0) + 1
-    return list(counts.items())
-
-
-def displacements(window: Size3) -> int:
-    """Count the displacements of two tokens of a window: R."""
-    return math.prod(2 * length - 1 for length in window)
-
-
-def relative_position_index(window: Size3) -> Tensor:
-    """Return the row of the bias table for each pair of cells of a full window: int64 [N, N]."""
-    return torch.from_numpy(_relative_positions(window))
-
-
-def _relative_positions(window: Size3) -> np.ndarray:
-    cells = np.array(list(itertools.product(*map(range, window))), np.int64)
-    # [N, N, 3], each from 0 to 2 * length - 2.
-    offsets = cells[:, None] - cells[None, :] + np.array(window) - 1
-    _, rows, columns = (2 * length - 1 for length in window)
-    return (offsets[..., 0] * rows + offsets[..., 1]) * columns + offsets[..., 2]
-
-
-@functools.lru_cache(maxsize=512)  # random input sizes give hundreds of kinds of windows
-@torch.inference_mode(False)  # training cannot use a tensor made in inference mode
-def bias_index(
-    kind: tuple[AxisCells, ...], window: Size3, device: torch.device
-) -> tuple[Tensor, Tensor]:
-    """Return the rows of the bias table for windows of one kind; R for tokens of two regions.
-
-    int64 [n, n] for the real keys and [n, N - n] for the padded ones. `kind` has the places along
-    T, H and W, `window` is that of the table.
-    """
-    # In NumPy, so that an export gets constants, and no shapes that depend on a tensor's values.
-    places = np.array(list(itertools.product(*kind)), bool)  # [N, 3, 2]
-    real, wrapped = places[..., 0].all(1), places[..., 1]
-    apart = (wrapped[:, None] != wrapped).any(-1)
-    # The corner of the full window's index: where height or width is clamped, cells get the
-    # coordinates of other cells. The published weights were trained so.
-    index = _relative_positions(window)[: len(places), : len(places)]
-    index = np.where(apart, displacements(window), index)[real]
-    of_real, of_padded = (torch.from_numpy(index[:, keys].copy()) for keys in (real, ~real))
-    return copy_to(of_real, device), copy_to(of_padded, device)
-
-
-def _is_traced(x: Tensor) -> bool:
-    """Whether a tensor made beside `x` may be a tracer's stand-in, which no cache must keep."""
-    return torch.compiler.is_compiling() or torch.jit.is_tracing() or type(x) is not Tensor
 
 
 class WindowAttention(nn.Module):
@@ -118,73 +45,42 @@ class WindowAttention(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         """[B, T, H, W, C] -> the same shape."""
-        sizes = list(zip(x.shape[1:4], self.window, self.shift, strict=True))
-        # An axis of one window is not shifted.
-        shift = [step if cells > reach else 0 for cells, reach, step in sizes]
-        axes = [axis_windows(*axis) for axis in sizes]
-        rolled = x.roll([-step for step in shift], (1, 2, 3)) if any(shift) else x
+        shape, table = (*x.shape[1:4], *self.window, *self.shift), self.relative_position_bias_table
         # Padding follows the norm: a padded token is zeros, so its key and value are the biases.
-        padded = self.qkv(x.new_zeros(x.shape[-1])).unflatten(0, (3, self.num_heads, 1, -1))
-        x = self._by_kind(self.qkv(rolled), padded, axes, ())
-        return self.proj(x.roll(shift, (1, 2, 3)) if any(shift) else x)
+        tokens = F.pad(x.flatten(1, 3), (0, 0, 0, 1))
+        if can_fuse(x, x.shape[4] // self.num_heads):
+            from losh.networks.kernels.windows import window_attention
 
-    def _by_kind(
-        self,
-        qkv: Tensor,
-        padded: Tensor,
-        axes: list[list[tuple[AxisCells, int]]],
-        kind: tuple[tuple[AxisCells, int], ...],
-    ) -> Tensor:
-        """Split the axes after those of `kind` into runs of equal windows, attend, join again.
+            attended = window_attention(self.qkv(tokens), table.float(), [*shape])[0]
+        else:
+            attended = self._by_kind(tokens, shape)
+        return self.proj(attended).view(x.shape)
 
-        Without its padding the rolled map is such runs, one after another.
-        """
-        if len(kind) == len(axes):
-            return self._attend(qkv, padded, kind)
-        parts, axis = axes[len(kind)], len(kind) + 1
-        cells = [windows * sum(real for real, _ in places) for places, windows in parts]
-        pieces = [
-            self._by_kind(piece, padded, axes, (*kind, part))
-            for piece, part in zip(qkv.split(cells, axis), parts, strict=True)
-        ]
-        return pieces[0] if len(pieces) == 1 else torch.cat(pieces, axis)
+    def _by_kind(self, tokens: Tensor, shape: tuple[int, ...]) -> Tensor:
+        """Attend in each kind of windows: [B, L + 1, C] -> [B, L, C]; see `grouped_windows`."""
+        order, places, *columns, kinds = grouped_windows(tokens, shape)
+        qkv = self.qkv(tokens.index_select(1, order)).split([m * n for m, n in kinds], 1)
+        bias = self._bias(*columns, sum(n for _, n in kinds)).to(qkv[0].dtype)
+        biases, parts = bias.split([n * n for _, n in kinds], 1), []
+        for x, bias, (m, n) in zip(qkv, biases, kinds, strict=True):
+            x = x.unflatten(1, (m, n)).unflatten(3, (3, self.num_heads, -1))
+            q, k, v = x.permute(3, 0, 1, 4, 2, 5).flatten(1, 2).contiguous()  # [B M, h, n, C / h]
+            x = _biased_attention(q, k, v, bias.view(1, -1, n, n))
+            parts.append(x.transpose(1, 2).reshape(len(tokens), m * n, -1))
+        return torch.cat(parts, 1).index_select(1, places)
 
-    def _attend(
-        self, qkv: Tensor, padded: Tensor, kind: tuple[tuple[AxisCells, int], ...]
-    ) -> Tensor:
-        """Attend in windows of one kind: [B, T, H, W, 3 C] -> [B, T, H, W, C].
-
-        `padded` [3, h, 1, C / h]: query, key and value of a padded token.
-        """
-        B, T, H, W, _ = qkv.shape
-        t, h, w = (windows for _, windows in kind)
-        split = (B, t, T // t, h, H // h, w, W // w)
-        x = qkv.reshape(*split, 3, self.num_heads, -1).permute(7, 0, 1, 3, 5, 8, 2, 4, 6, 9)
-        grid = x.shape[1:]  # [B, t, h, w, heads, T / t, H / h, W / w, C / heads]
-        q, k, v = x.reshape(3, B * t * h * w, self.num_heads, -1, grid[-1])  # [M, h, n, C / h]
-        find_index = bias_index.__wrapped__ if _is_traced(qkv) else bias_index
-        index, padding = find_index(tuple(p for p, _ in kind), self.window, qkv.device)
-        bias = self._bias(index, padding)
-        if padding.numel():
-            k, v = (
-                torch.cat([x, extra.expand(len(x), -1, -1, -1)], 2)
-                for x, extra in ((k, padded[1]), (v, padded[2]))
-            )
-        x = _biased_attention(q, k, v, bias[None].to(q.dtype))
-        return x.view(grid).permute(0, 1, 5, 2, 6, 3, 7, 4, 8).reshape(B, T, H, W, -1)
-
-    def _bias(self, index: Tensor, padding: Tensor) -> Tensor:
-        """Return the bias of the n real keys and of the padded one (if any): [h, n, S]."""
+    def _bias(self, columns: Tensor, of_padded: Tensor, asking: Tensor, queries: int) -> Tensor:
+        """Return the bias of all kinds' pairs of cells, [h, .]; see `grouped_windows`."""
         table = self.relative_position_bias_table.t()
-        bias = _lookup(F.pad(table, (0, 1), value=MASKED), index)
-        if not padding.numel():
-            return bias
         # logsumexp over the padded keys, with one exponential for each entry of the table.
         largest = table.detach().amax(1, keepdim=True)
-        total = _lookup(F.pad((table - largest).exp(), (0, 1)), padding).sum(-1)  # [h, n]
+        # With one index for all heads, `gather` is several times faster than indexing.
+        terms = (table - largest).exp().gather(1, of_padded.expand(len(table), -1))
+        total = table.new_zeros(len(table), queries).scatter_add(1, asking.expand_as(terms), terms)
         unseen = total == 0
         padded = (total.masked_fill(unseen, 1).log() + largest).masked_fill(unseen, MASKED)
-        return torch.cat([bias, padded[..., None]], -1)
+        whole = torch.cat([F.pad(table, (0, 1), value=MASKED), padded], 1)
+        return whole.gather(1, columns.expand(len(table), -1))
 
 
 def _biased_attention(q: Tensor, k: Tensor, v: Tensor, bias: Tensor) -> Tensor:
@@ -192,16 +88,7 @@ def _biased_attention(q: Tensor, k: Tensor, v: Tensor, bias: Tensor) -> Tensor:
     if not (bias.requires_grad and q.is_cpu and q.dtype == torch.float32):
         return F.scaled_dot_product_attention(q, k, v, attn_mask=bias)
     # PyTorch's own steps for a trained bias on a CPU, without its search for rows of only -inf.
-    root = q.shape[-1] ** -0.25
-    return ((q * root) @ (k.mT * root)).add_(bias).softmax(-1) @ v
-
-
-def _lookup(table: Tensor, index: Tensor) -> Tensor:
-    """table [h, R + 1] and index [n, S] -> [h, n, S].
-
-    `gather` with one index for all heads is several times faster than indexing, backward as well.
-    """
-    return table.gather(1, index.flatten().expand(len(table), -1)).unflatten(1, index.shape)
+    return ((q * q.shape[-1] ** -0.5) @ k.mT).add_(bias).softmax(-1) @ v
 
 
 PATCH = 4
@@ -286,8 +173,8 @@ class VideoSwin(Backbone):
             levels.append(x.permute(0, 1, 4, 2, 3))  # [B, T, h, w, C] -> [B, T, C, h, w]
         return levels
 
-    def checkpoint_blocks(self) -> None:
-        recompute(module for module in self.modules() if isinstance(module, SwinBlock))
+    def repeated_blocks(self) -> list[nn.Module]:
+        return [module for module in self.modules() if isinstance(module, SwinBlock)]
 
     def stage_modules(self) -> list[list[nn.Module]]:
         """See Backbone: the embedding belongs to the first stage, and a trained motion branch."""

@@ -16,6 +16,7 @@ from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 
 from losh.core.params import PipelineParams
+from losh.networks.constants import kept_by_shape
 from losh.networks.losh.structures import TextFeats, Tokens, size_of
 from losh.networks.products import with_fast_products
 from losh.nn import Attention as PlainAttention
@@ -190,7 +191,7 @@ def sine_position(pad: Tensor, channels: int, offset: float = 0.0) -> Tensor:
     rows, columns = inside.cumsum(1), inside.cumsum(2)
     rows = (rows + offset) / (rows[:, -1:, :] + EPSILON) * (2 * math.pi)
     columns = (columns + offset) / (columns[:, :, -1:] + EPSILON) * (2 * math.pi)
-    wavelength = _wavelengths(channels // 2, pad.device)
+    wavelength = _wavelengths(pad, channels // 2)
     return torch.cat([_waves(rows, wavelength), _waves(columns, wavelength)], dim=1)
 
 
@@ -214,11 +215,12 @@ def text_position(pad: Tensor, channels: int) -> Tensor:
     """
     words = (~pad).float().cumsum(1)
     words = words / (words[:, -1:] + EPSILON) * (2 * math.pi)
-    waves = _waves(words[:, None], _wavelengths(channels, pad.device))  # [B, channels, 1, S]
+    waves = _waves(words[:, None], _wavelengths(pad, channels))  # [B, channels, 1, S]
     return waves[:, :, 0].transpose(1, 2)
 
 
-def _wavelengths(channels: int, device: torch.device) -> Tensor:
+@kept_by_shape()
+def _wavelengths(device: torch.device, channels: int) -> Tensor:
     """Return the wavelength of each channel; a sine and the cosine after it share one."""
     step = torch.arange(channels, dtype=torch.float32, device=device)
     return TEMPERATURE ** (2 * (step // 2) / channels)

@@ -46,6 +46,7 @@ class LoSh(TwoStreams):
     base: RVOSPipeline
     config: dict[str, Any] | None = None
     """What `losh.save_network` writes beside the weights."""
+    is_checkpointed = False
 
     def __init__(self, base: RVOSPipeline, params: ModelParams) -> None:
         super().__init__(base, base.params, params)
@@ -59,6 +60,12 @@ class LoSh(TwoStreams):
         """Save memory in training, see RVOSPipeline."""
         self.base.checkpoint_blocks()
         recompute(self.cross_blocks)
+        self.is_checkpointed = True
+
+    def compile_blocks(self) -> None:
+        """Compile the repeated blocks of backbone and encoder, for inputs of any size."""
+        for block in (*self.base.backbone.repeated_blocks(), *self.base.encoder_layers):
+            block.compile(dynamic=True)
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return all parameters by group, see RVOSPipeline; LoSh's own are in `main`."""

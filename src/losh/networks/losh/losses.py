@@ -1,29 +1,31 @@
 """Losses that several base pipelines share, and LoSh's long-short intersection.
 
-All of them are SUMS over matched pairs, clips or frames: the criterion divides them.
+All of them are SUMS over matched pairs, clips or frames, or the terms of such a sum: the criterion
+divides them.
 
 Shape letters: P matched pairs of an expression and a query, the others as in
 `losh.networks.losh.structures`.
 """
 
-from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import accumulate
+from typing import Any, Self
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor
-from torchvision.ops import sigmoid_focal_loss
 
 from losh import nn
+from losh.networks.constants import tensor_like
 from losh.networks.losh.structures import Indices, Targets, size_of
 
 ALPHA, GAMMA = 0.25, 2.0
 """Parameters of every focal loss (arXiv 1708.02002); published for all bases."""
 EMPTY_CELL = 0.2
 """Weight of an encoder cell without the referred object (ours)."""
-_CHUNK = 2**23
-"""Mask logits that the matching enlarges at once, unless one frame has more."""
+_LOGIT_BYTES = 16
+"""That the matching needs for each enlarged mask logit."""
 
 
 @dataclass(frozen=True)
@@ -36,6 +38,14 @@ class Loss:
     """Which of the step's counts divides it: a key of `Objective.count`."""
     weight: float
     """In the total; the criterion leaves out losses of weight 0."""
+    terms: Tensor | None = field(default=None, kw_only=True)
+    """What `sum` adds up, in the batch's order along axis 0. With them, the criterion can tell the
+    layers and streams of a stacked batch apart."""
+
+    @classmethod
+    def of(cls, terms: Tensor, divisor: str, weight: float) -> Self:
+        """Make a loss of its `terms`, or of their sum."""
+        return cls(terms.sum(), divisor, weight, terms=terms if terms.ndim else None)
 
     def mean(self, counts: Mapping[str, float]) -> Tensor:
         """Return the step's loss without its weight, from the step's counts."""
@@ -47,13 +57,13 @@ def resized(logits: Tensor, size: tuple[int, int]) -> Tensor:
     return F.interpolate(logits, size=size, mode="bilinear", align_corners=False)
 
 
-def frame_chunks(logits: Tensor, size: tuple[int, int]) -> list[slice]:
-    """Divide the frames of logits [K, N, h, w] into runs that are small when resized to `size`.
+def frame_chunks(logits: Tensor, size: tuple[int, int], budget: int) -> list[slice]:
+    """Divide the frames of logits [K, N, h, w] into runs that fit a budget when resized to `size`.
 
     All 12 frames of 50 queries at 640 x 360 would take 553 MB in every intermediate result.
     """
     frames, queries = logits.shape[:2]
-    step = max(1, _CHUNK // (queries * size[0] * size[1]))
+    step = max(1, budget // (_LOGIT_BYTES * queries * size[0] * size[1]))
     return [slice(first, first + step) for first in range(0, frames, step)]
 
 
@@ -63,12 +73,26 @@ def padded(masks: Tensor, size: tuple[int, int]) -> Tensor:
     return F.pad(masks.float(), (0, size[1] - width, 0, size[0] - height))
 
 
+def referred_masks(targets: Sequence[Targets], size: tuple[int, int]) -> Tensor:
+    """Return each expression's referred instance, float [E, K, *size]; zeros without one."""
+    masks = [
+        t.masks[t.referred] if t.referred >= 0 else t.masks.new_zeros(t.masks.shape[1:])
+        for t in targets
+    ]
+    if len({x.shape for x in masks}) == 1:
+        return padded(torch.stack(masks), size)
+    return torch.stack([padded(x, size) for x in masks])
+
+
+def owners(counts: Sequence[int], like: Tensor) -> Tensor:
+    """Return each expression's index as often as `counts` says, on the device of `like`."""
+    return tensor_like([e for e, n in enumerate(counts) for _ in range(n)], like, torch.long)
+
+
 def matched_pairs(indices: list[Indices], device: torch.device) -> tuple[Tensor, Tensor]:
     """Return the expression and the query of each matched pair: long [P] twice; P may be 0."""
-    rows = [torch.full_like(query, b) for b, (query, _) in enumerate(indices)]
-    queries = [query for query, _ in indices]
-    row, query = (torch.cat(x).to(device, non_blocking=True) for x in (rows, queries))
-    return row, query
+    queries = torch.cat([query for query, _ in indices]).to(device, non_blocking=True)
+    return owners([len(query) for query, _ in indices], queries), queries
 
 
 def matched_masks(targets: list[Targets], indices: list[Indices]) -> Tensor:
@@ -76,12 +100,11 @@ def matched_masks(targets: list[Targets], indices: list[Indices]) -> Tensor:
 
     The targets have masks of one size.
     """
-    return torch.cat(
-        [
-            t.masks[i.to(t.masks.device, non_blocking=True)]
-            for t, (_, i) in zip(targets, indices, strict=True)
-        ]
-    )
+    masks = torch.cat([t.masks for t in targets])
+    firsts = accumulate((len(t.masks) for t in targets), initial=0)
+    offsets = [first for first, (_, i) in zip(firsts, indices, strict=False) for _ in range(len(i))]
+    instances = torch.cat([i for _, i in indices]).to(masks.device, non_blocking=True)
+    return masks[instances + tensor_like(offsets, instances)]
 
 
 def covered(masks: Tensor, stride: int, grid: tuple[int, int]) -> Tensor:
@@ -95,16 +118,33 @@ def covered(masks: Tensor, stride: int, grid: tuple[int, int]) -> Tensor:
     return padded(cells.unflatten(0, masks.shape[:-2]), grid)
 
 
+def focal_terms(logits: Tensor, wanted: Tensor) -> Tensor:
+    """Compute the sigmoid focal loss of each logit; `wanted`, from 0 to 1, is broadcast to them."""
+    entropy = F.binary_cross_entropy_with_logits(logits, wanted.expand_as(logits), reduction="none")
+    wrong = torch.addcmul(wanted, logits.sigmoid(), 1 - 2 * wanted)  # the other class's probability
+    return (1 - ALPHA + (2 * ALPHA - 1) * wanted) * entropy * wrong**GAMMA
+
+
+def dice_terms(logits: Tensor, masks: Tensor) -> Tensor:
+    """1 - (2 sum(p m) + 1) / (sum p + sum m + 1) of each mask: [..., H, W] twice -> [...]."""
+    probability, pixels = logits.sigmoid(), (-2, -1)
+    overlap = (probability * masks).sum(pixels)
+    return 1 - (2 * overlap + 1) / (probability.sum(pixels) + masks.sum(pixels) + 1)
+
+
+def mask_terms(logits: Tensor, masks: Tensor) -> dict[str, Tensor]:
+    """Compute `focal`, a mean over pixels, and `dice` of each mask: [..., H, W] twice -> [...]."""
+    return {"focal": focal_terms(logits, masks).mean((-2, -1)), "dice": dice_terms(logits, masks)}
+
+
 def focal_loss(logits: Tensor, masks: Tensor) -> Tensor:
     """Sigmoid focal loss, mean over pixels, sum over pairs: [P, H, W] twice -> scalar."""
-    return sigmoid_focal_loss(logits, masks, ALPHA, GAMMA).mean((1, 2)).sum()
+    return focal_terms(logits, masks).mean((1, 2)).sum()
 
 
 def dice_loss(logits: Tensor, masks: Tensor) -> Tensor:
-    """1 - (2 sum(p m) + 1) / (sum p + sum m + 1), summed over pairs: [P, H, W] twice -> scalar."""
-    probability = logits.sigmoid()
-    overlap = (probability * masks).sum((1, 2))
-    return (1 - (2 * overlap + 1) / (probability.sum((1, 2)) + masks.sum((1, 2)) + 1)).sum()
+    """Sum `dice_terms` over pairs: [P, H, W] twice -> scalar."""
+    return dice_terms(logits, masks).sum()
 
 
 def intersection_coefficient(long: Tensor, short: Tensor, form: str) -> Tensor:
@@ -139,12 +179,11 @@ def encoder_loss(
     if not params.encoder_reference:
         return {}
     read = streams[:1] if params.encoder_reference_streams == "long" else streams
-    losses = [
-        [cell_reference_loss(log_p, targets, s) for log_p, s in zip(levels, strides, strict=False)]
-        for levels in read
-    ]
-    total = torch.stack([torch.stack(of_levels).mean() for of_levels in losses]).sum()
-    return {"encoder_reference": Loss(total, "frames", params.encoder_reference)}
+    levels = zip(zip(*read, strict=True), strides, strict=False)
+    losses = [cell_reference_loss(torch.stack(log_p), targets, s) for log_p, s in levels]
+    return {
+        "encoder_reference": Loss(torch.stack(losses).mean(), "frames", params.encoder_reference)
+    }
 
 
 def cell_reference_loss(log_p: Tensor, targets: list[Targets], stride: int) -> Tensor:
@@ -155,21 +194,22 @@ def cell_reference_loss(log_p: Tensor, targets: list[Targets], stride: int) -> T
     instance count `EMPTY_CELL` times as much as those that it fills, and padding does not count.
 
     Args:
-        log_p: [B, K, h, w, 2] logarithms of the two probabilities.
+        log_p: [..., B, K, h, w, 2] logarithms of the two probabilities.
         stride: pixels of the network input that a cell spans.
 
     Returns:
         Scalar: the sum over clips and frames.
     """
-    losses = []
-    for clip, target in zip(log_p, targets, strict=True):
-        grid = size_of(clip.shape[1:3])
-        inside, wanted = clip.new_ones((1, *grid)), clip.new_zeros((len(clip), *grid))
-        if len(target.masks):  # their size tells where the padding begins
-            inside = covered(torch.ones_like(target.masks[0, :1]), stride, grid)
-        if target.referred >= 0:
-            wanted = covered(target.masks[target.referred], stride, grid)
-        weight = inside * (EMPTY_CELL + (1 - EMPTY_CELL) * wanted)
-        entropy = -(wanted * clip[..., 0] + (1 - wanted) * clip[..., 1])
-        losses.append(((weight * entropy).sum((1, 2)) / weight.sum((1, 2)).clamp(min=1e-6)).sum())
-    return torch.stack(losses).sum()
+    grid = size_of(log_p.shape[-3:-1])
+    whole = grid[0] * stride, grid[1] * stride
+    wanted = F.avg_pool2d(referred_masks(targets, whole), stride)
+    # The masks' size tells where the padding begins.
+    sizes = tensor_like([t.masks.shape[-2:] if len(t.masks) else whole for t in targets], wanted)
+    rows, columns = (
+        (side[:, None] / stride - tensor_like(range(cells), wanted)).clamp(0, 1)
+        for side, cells in zip(sizes.unbind(1), grid, strict=True)
+    )
+    weight = rows[:, None, :, None] * columns[:, None, None]
+    weight = weight * (EMPTY_CELL + (1 - EMPTY_CELL) * wanted)
+    entropy = -(wanted * log_p[..., 0] + (1 - wanted) * log_p[..., 1])
+    return ((weight * entropy).sum((-2, -1)) / weight.sum((2, 3)).clamp(min=1e-6)).sum()

@@ -6,7 +6,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from losh.networks.losh.losses import Loss, dice_loss, focal_loss, resized
+from losh.core.runtime.compute import CPU_BUDGET
+from losh.networks.losh.losses import Loss, dice_loss, focal_loss, mask_terms, resized
 from losh.networks.losh.structures import Indices, LayerPred, Targets
 
 QueryLoss = Callable[[Tensor, Tensor, Tensor, int], Tensor | Mapping[str, Tensor]]
@@ -36,16 +37,31 @@ class Objective:
     """Targets, matching costs and losses of one stream. It has no weights.
 
     In all methods there is one target per expression, and `size` is (H, W) of the padded network
-    input. Only `match_cost`, `losses` and `intersects` take prepared targets.
+    input. Only `match_cost`, `losses` and `intersects` take prepared targets. `match_cost` gets
+    all decoder layers and both streams as one batch.
 
     Args:
         loss: see `QueryLoss`. It is also each query's matching cost, so it runs once per query.
     """
 
+    stacks = False
+    """True if `losses` may get such a batch too. They then come from `Loss.of`, and none compares
+    the batch's expressions. A subclass does not inherit it."""
+    budget = CPU_BUDGET
+    """`Compute.budget`, which the criterion sets."""
+    mask_terms = staticmethod(mask_terms)
     _query_loss: QueryLoss | None = None
+
+    def __init_subclass__(cls, **options: object) -> None:
+        super().__init_subclass__(**options)
+        cls.stacks = vars(cls).get("stacks", False)
 
     def __init__(self, loss: QueryLoss | None = None) -> None:
         self._query_loss = loss
+
+    def compile(self) -> None:
+        """Compile `mask_terms`, which reads every pixel, for masks of any size."""
+        self.mask_terms = torch.compile(mask_terms, dynamic=True)
 
     def count(self, targets: list[Targets]) -> dict[str, float]:
         """Count what the losses of a (micro-)batch are divided by; by default annotated frames.

@@ -6,7 +6,7 @@ Shape letters: B clips, E expressions, T frames, K annotated frames, N queries, 
 C channels, H W pixels, h w cells, M rows of the transformer (a frame of an expression each).
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, fields, replace
 from typing import Any, Self
 
@@ -16,7 +16,7 @@ from torch import Tensor
 
 
 class Tensors:
-    """A dataclass of tensors, and of lists and tuples of them."""
+    """A dataclass of tensors, of other such dataclasses, and of lists and tuples of both."""
 
     def each(self, change: Callable[[Tensor], Tensor]) -> Self:
         """Return a copy with every tensor changed."""
@@ -32,9 +32,34 @@ class Tensors:
         """Return a copy in page-locked memory, for a DataLoader with `pin_memory`."""
         return self.each(lambda x: x.contiguous().pin_memory())
 
+    def split(self, parts: int) -> list[Self]:
+        """Split the batch into equal parts."""
+        if parts == 1:
+            return [self]
+        pieces = [x.split([len(x) // parts] * parts) for x in self.tensors()]
+        return [self.with_tensors(one[i] for one in pieces) for i in range(parts)]
+
     def halves(self) -> tuple[Self, Self]:
         """Split a doubled batch into (long, short)."""
-        return self.each(lambda x: x.chunk(2)[0]), self.each(lambda x: x.chunk(2)[1])
+        long, short = self.split(2)
+        return long, short
+
+    @classmethod
+    def cat(cls, parts: Sequence[Self]) -> Self:
+        """Join batches of one shape, one after the other."""
+        of_each = zip(*(part.tensors() for part in parts), strict=True)
+        return parts[0].with_tensors(map(torch.cat, of_each)) if len(parts) > 1 else parts[0]
+
+    def tensors(self) -> list[Tensor]:
+        """Return all its tensors, field by field."""
+        found: list[Tensor] = []
+        self.each(lambda x: found.append(x) or x)  # type: ignore[func-returns-value]
+        return found
+
+    def with_tensors(self, tensors: Iterable[Tensor]) -> Self:
+        """Return a copy with these in the places of `tensors`."""
+        given = iter(tensors)
+        return self.each(lambda _: next(given))
 
 
 def copy_to(x: Tensor, device: torch.device) -> Tensor:
@@ -49,7 +74,9 @@ def copy_to(x: Tensor, device: torch.device) -> Tensor:
 
 def _changed(value: Any, change: Callable[[Tensor], Tensor]) -> Any:
     if isinstance(value, list | tuple):
-        return type(value)(_changed(part, change) for part in value)
+        return type(value)([_changed(part, change) for part in value])
+    if isinstance(value, Tensors):
+        return value.each(change)
     return change(value) if isinstance(value, Tensor) else value
 
 
@@ -249,7 +276,7 @@ class LayerPred(Tensors):
 
 
 @dataclass(frozen=True)
-class LoShOutput:
+class LoShOutput(Tensors):
     """Predictions of both streams."""
 
     long: list[LayerPred]
@@ -289,16 +316,23 @@ class Targets(Tensors):
     """[K, H_i, W_i]: 1 less a pixel's weight, so 1 is unknown. Only a dense head gets it."""
     given_boxes: Tensor | None = field(default=None, kw_only=True)
     """[K, 4] cxcywh of the referred instance, as parts of the clip; None: around its masks."""
+    visible_copy: Tensor | None = field(default=None, kw_only=True)
+    """`visible` on the masks' device, where the batch has brought it along."""
+
+    def on_device(self) -> Targets:
+        """Return these targets with `visible` on the masks' device, as losses take them."""
+        visible = self.visible if self.visible_copy is None else self.visible_copy
+        return replace(self, visible=copy_to(visible, self.masks.device), visible_copy=None)
 
     def widened(self) -> Targets:
         """Add the `alike` instances to the mask of the referred one."""
         if not self.alike:
             return self
         masks = self.masks.clone()
-        masks[self.referred] = self.masks[[self.referred, *self.alike]].any(0)
-        visible = self.visible.to(masks.device, non_blocking=True)
-        visible = visible | masks[self.referred].flatten(1).any(1)
-        return replace(self, masks=masks, visible=visible, given_boxes=None)
+        for other in self.alike:
+            masks[self.referred] |= self.masks[other]
+        visible = self.on_device().visible | masks[self.referred].flatten(1).any(1)
+        return replace(self, masks=masks, visible=visible, visible_copy=None, given_boxes=None)
 
 
 @dataclass(frozen=True)
@@ -318,6 +352,8 @@ class ClipFlow(Tensors):
     valid: Tensor
     """[B, K, 2n] bool: whether there is such a neighbour and a flow for it. On the CPU, where it
     is counted."""
+    pairs: Tensor | None = field(default=None, kw_only=True)
+    """[P, 3] long: the indices of `valid` on the flow's device, if the batch brought them."""
 
 
 def stack_padded(maps: Sequence[Tensor]) -> Tensor:
@@ -327,16 +363,8 @@ def stack_padded(maps: Sequence[Tensor]) -> Tensor:
     return torch.stack([F.pad(x, p) if any(p) else x for x, p in zip(maps, pads, strict=True)])
 
 
-def tensor_like(values: Sequence[Any], like: Tensor) -> Tensor:
-    """Return a small tensor with the dtype and device of `like`.
-
-    `new_tensor` would make a blocking copy, which waits for all pending work of the GPU.
-    """
-    return torch.tensor(values, dtype=like.dtype).to(like.device, non_blocking=True)
-
-
 Indices = tuple[Tensor, Tensor]
-"""An expression's matching: (query [P] long, instance [P] long)."""
+"""An expression's matching: (query [P] long, instance [P] long), on the masks' device."""
 
 
 def size_of(shape: Sequence[int]) -> tuple[int, int]:

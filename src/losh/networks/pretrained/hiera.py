@@ -7,6 +7,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from losh.networks.constants import kept_by_shape
 from losh.networks.pretrained.weights import set_existing
 from losh.networks.products import attention
 
@@ -72,12 +73,18 @@ class _WindowAttention(_Attention):
         n, (count, height, width) = self.window, hidden_states.shape[:3]
         if height == width == n:
             return super().forward(hidden_states)
-        total = count * height * width
-        # Each window's cells, as rows of `qkv`. Row 0 is the padded cell.
-        rows = torch.arange(1, total + 1, device=hidden_states.device).view(count, height, width)
-        rows = (
-            F.pad(rows, (0, -width % n, 0, -height % n)).unfold(1, n, n).unfold(2, n, n).flatten()
-        )
+        rows, places = _window_rows(hidden_states, count, height, width, n)
         qkv = self.qkv(F.pad(hidden_states.flatten(0, 2), (0, 0, 1, 0))).index_select(0, rows)
         read = self._attend(qkv.unflatten(0, (-1, n, n))).flatten(0, 2)
-        return self.proj(read.index_select(0, rows.argsort()[-total:])).view(hidden_states.shape)
+        return self.proj(read.index_select(0, places)).view(hidden_states.shape)
+
+
+@kept_by_shape(16)
+def _window_rows(
+    device: torch.device, count: int, height: int, width: int, n: int
+) -> tuple[Tensor, Tensor]:
+    """Return the cells by window, numbered from 1 with 0 for padding, and each one's place."""
+    total = count * height * width
+    rows = torch.arange(1, total + 1, device=device).view(count, height, width)
+    rows = F.pad(rows, (0, -width % n, 0, -height % n)).unfold(1, n, n).unfold(2, n, n).flatten()
+    return rows, rows.argsort()[-total:]

@@ -12,6 +12,7 @@ from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
 from losh.data.clips.batches import Batch
 from losh.data.clips.dataset import LoadedClip
+from losh.data.clips.padding import PaddedStep
 from losh.data.clips.scale import scale_note, video_scales
 from losh.networks.losh.checkpoint import save_model
 from losh.networks.losh.header import FALLBACK, SCALES
@@ -45,7 +46,7 @@ class OwnClipsTraining(ClipTraining):
             ambiguous = params.train.losses.ambiguous_short
             self.make_clips = partial(TiledClips, scales=scales, ambiguous_short=ambiguous)
 
-    def parts(self, loaded: list[LoadedClip], device: torch.device) -> list[Batch]:
+    def parts(self, loaded: list[LoadedClip] | PaddedStep, device: torch.device) -> list[Batch]:
         self._result = None  # a step changes the weights
         return super().parts(loaded, device)
 

@@ -8,7 +8,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from losh.networks.losh.structures import IMAGENET, copy_to, tensor_like
+from losh.networks.constants import tensor_like
+from losh.networks.losh.structures import IMAGENET, copy_to
 from losh.networks.pretrained.frozen.recipe import ALIGNED_STRIDE, STRIDE, VisionRecipe
 
 POOLING = 0.2
