@@ -1,8 +1,7 @@
-"""Time training steps and predictions on this machine, and measure their memory.
+"""Time training steps and predictions on this machine's CPU, and measure their memory.
 
     python scripts/benchmark.py --sizes small --bases mttr
     python scripts/benchmark.py --other ../losh_before
-    python scripts/benchmark.py --recipes losh_refer_youtube_vos --forms checkpointing
     python scripts/benchmark.py --model data/model/model.safetensors --input 10 360 640
 
 Prints a Markdown table. Weights and inputs are random. Every case is a process of its own, so that
@@ -11,9 +10,8 @@ src and params.yaml, by this same script. The cases of a base pipeline take turn
 machine slows them alike; ratios are medians over the turns. One thread is timed in CPU seconds.
 
 Small is the model of params.yaml. Published is Video-Swin-T, RoBERTa-base and the published widths:
-at 160 x 288 a process holds up to 6 GB. Full is the same at 360 x 640; on a CUDA device it runs,
-unless options say otherwise, in fp32, in bf16, and in bf16 with checkpointing. A recipe is measured
-on one clip of 16:9 with three objects, at its largest size and annotated as its dataset is.
+at 160 x 288 a process holds up to 6 GB. Full is the same at 360 x 640.
+`losh doctor --gpu` times a project's own training, on a GPU.
 
 `--model` gives a model file's parameters, FLOPs and frames per second instead.
 benchmarks/model_cost.py says what they include.
@@ -27,7 +25,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from itertools import product
 from pathlib import Path
 from statistics import median
@@ -42,8 +40,6 @@ SHAPES = {
     "full": (1, 5, 360, 640, 1),
 }
 """Windows, frames, height, width, expressions of a window. Tiny is the small model."""
-FORMS = ("bf16", "checkpointing")
-ON_GPU = ([], ["bf16"], ["bf16", "checkpointing"])
 WORK = ("train", "predict")
 
 
@@ -54,30 +50,23 @@ class Case:
     base: str
     losh: bool
     size: str
-    """A key of SHAPES, or a recipe, which then decides on the base and on LoSh."""
+    """A key of SHAPES."""
     threads: int
-    forms: list[str]
     checkout: str
 
     @property
     def name(self) -> str:
         """Name of the row."""
-        name = ", ".join([self.base + (" with LoSh" if self.losh else ""), *self.forms])
-        name = name if self.size in SHAPES else ", ".join(self.forms) or "fp32"
+        name = self.base + (" with LoSh" if self.losh else "")
         return f"{self.size}: {name}{'' if self.checkout == str(ROOT) else ', other'}"
 
 
 def read_params(case: Case) -> Any:
     """Return params.yaml with the case's base, without pretrained weights of the backbone."""
     from losh.core.configuration import check_params, parse_yaml
-    from losh.core.recipes import merge, read_recipe
 
     recipes = Path(case.checkout) / "recipes"
     raw = parse_yaml((recipes / "moving_shapes.yaml").read_text(encoding="utf-8"))
-    if case.size not in SHAPES:
-        merge(raw, read_recipe(case.size, recipes, parse_yaml))
-        raw["model"]["backbone"]["checkpoint"] = None
-        return check_params(raw)
     model, base = raw["model"], raw[case.base]
     model["base"], model["backbone"]["checkpoint"] = case.base, None
     if not case.losh:
@@ -97,20 +86,7 @@ def read_params(case: Case) -> Any:
     return check_params(raw)
 
 
-def shape_of(case: Case, params: Any) -> tuple[int, ...]:
-    """Return the case's row of SHAPES, and the number of annotated frames."""
-    if case.size in SHAPES:
-        return (*SHAPES[case.size], 1)
-    train, frames = params.train, params.frames.window
-    short = max(train.augmentation.short_sides or [train.short_side])
-    height = min(short, (train.augmentation.long_side or train.long_side) * 9 // 16)
-    single = all(params.datasets[name].kind == "a2d_sentences" for name in train.datasets)
-    return 1, frames, height, height * 16 // 9, 1, 1 if single else frames
-
-
-def build(
-    case: Case, device: Any, as_frames: Callable[[Any], Any] = lambda x: x
-) -> dict[str, Callable[[], Any]]:
+def build(case: Case) -> dict[str, Callable[[], Any]]:
     """Return a training step and a prediction as `evaluate` asks for it, of random inputs."""
     import torch
     from fixtures.small_models import random_flow, random_targets, roberta_config
@@ -124,58 +100,45 @@ def build(
     torch.manual_seed(0)
     params = read_params(case)
     encoder = None  # of the small model: it comes with the model
-    if case.size in ("published", "full") or params.model.text_encoder == "roberta-base":
+    if case.size in ("published", "full"):
         roberta = roberta_config(50265, 768, 12, 12, 3072, 514)
         encoder = pipeline_class(params.model.base).make_text_encoder(params.model, roberta)
     model = build_model(params.model, params.pipeline, encoder)
-    if "checkpointing" in case.forms:
-        model.checkpoint_blocks()
     if encoder is None:
         model.base.backbone.freeze_stages(params.train.backbone_frozen_stages)
-    optimizer = make_optimizer(model.to(device), params.train)
-    windows, frames, height, width, each, annotated = shape_of(case, params)
-    if case.size not in SHAPES:
-        multiple = model.base.input_format(training=True).multiple
-        height, width = (-(-side // multiple) * multiple for side in (height, width))
-        case = replace(case, losh=params.train.losses.consistency > 0)
+    optimizer = make_optimizer(model, params.train)
+    windows, frames, height, width, each = SHAPES[case.size]
     count, words = windows * each, 12
     clips = Clips(
-        as_frames(torch.randn(windows, frames, 3, height, width)),
+        torch.randn(windows, frames, 3, height, width),
         torch.zeros(windows, frames, height, width, dtype=torch.bool),
-        torch.arange(annotated).repeat(windows, 1) + (frames - annotated + 1) // 2,
+        torch.full((windows, 1), frames // 2),
         torch.arange(count) // each,
     )
     flow = random_flow(clips) if case.losh else None
-    flow = flow and replace(flow.to(device), valid=flow.valid)
-    clips = clips.to(device)
     if encoder is None:  # as where a frozen encoder's features are computed once
         features = torch.randn(count, words, model.text_encoder.width)
         sentence = torch.randn(count, model.text_encoder.width)
         text: Any = TextFeats(features, torch.zeros(count, words, dtype=torch.bool), sentence)
     else:
         text = TextIds(torch.randint(3, 40, (count, words)), torch.ones(count, words).long())
-    text = text.to(device)
-    masked = random_targets((3,) * count, annotated, (height, width))
-    targets = [replace(t, masks=t.masks.to(device)) for t in masked]
+    targets = random_targets((3,) * count, 1, (height, width))
     losses = params.train.losses.model_copy(update={} if case.losh else {"consistency": 0.0})
     criterion = Criterion(model.base, losses, params.train.consistency)
     step, counts = TrainingStep(model, criterion), criterion.count(targets, flow)
     trained = [p for group in optimizer.param_groups for p in group["params"]]
     joint = case.losh and params.evaluate.rule != "long"
-    precision = torch.autocast(device.type, torch.bfloat16, enabled="bf16" in case.forms)
 
     def train() -> None:
         model.train()
-        with precision:
-            loss = step(TrainingBatch(clips, text, text, targets, flow), counts)["total"]
-        loss.backward()
+        step(TrainingBatch(clips, text, text, targets, flow), counts)["total"].backward()
         torch.nn.utils.clip_grad_norm_(trained, params.train.clip_norm)
         optimizer.step()
         optimizer.zero_grad(set_to_none=True)
 
     def predict() -> None:
         model.eval()
-        with torch.no_grad(), precision:
+        with torch.no_grad():
             model(clips, text, text, joint=joint, last_only=True)
 
     return {"train": train, "predict": predict}
@@ -190,27 +153,21 @@ def answer(case: Case) -> None:
 
     import torch
 
-    from losh.core.runtime.machine import keep_freed_memory, pick_device
+    from losh.core.runtime.machine import keep_freed_memory
 
     answers, sys.stdout = sys.stdout, sys.stderr  # anything else that is printed is not an answer
     keep_freed_memory()  # as the stages do
     torch.set_num_threads(case.threads)
-    device = pick_device()
-    functions = build(case, device)
+    functions = build(case)
     for function in functions.values():
         function()
     print("null", file=answers, flush=True)
-    is_serial = device.type == "cpu" and case.threads == 1
-    clock = time.process_time if is_serial else time.perf_counter
+    clock = time.process_time if case.threads == 1 else time.perf_counter
     for line in sys.stdin:
         began = clock()
         functions[line.strip()]()
-        if device.type == "cuda":
-            torch.cuda.synchronize()
         print(clock() - began, file=answers, flush=True)
     memory = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024
-    if device.type == "cuda":
-        memory = torch.cuda.max_memory_allocated()
     print(memory / 1e9, file=answers, flush=True)
 
 
@@ -274,19 +231,14 @@ def main() -> None:
     """Measure all cases and print the table."""
     import torch
 
-    gpu = torch.cuda.is_available()
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument(
-        "--sizes", nargs="+", choices=SHAPES, default=["full"] if gpu else ["small", "published"]
-    )
+    parser.add_argument("--sizes", nargs="+", choices=SHAPES, default=["small", "published"])
     parser.add_argument("--bases", nargs="+", choices=BASES, default=list(BASES))
-    parser.add_argument("--recipes", nargs="+", help="in place of sizes and bases")
-    parser.add_argument("--threads", nargs="+", type=int, default=[1] if gpu else [1, 2])
+    parser.add_argument("--threads", nargs="+", type=int, help="default: 1 and 2; 1 on a GPU")
     parser.add_argument("--repeats", type=int, default=5)
     parser.add_argument("--losh-only", action="store_true", help="leave out the bases alone")
-    parser.add_argument("--forms", nargs="+", choices=FORMS, help="all at once")
     parser.add_argument("--other", type=Path, help="another checkout of this repository")
     parser.add_argument("--model", type=Path, help="a model file, in place of sizes and bases")
     parser.add_argument(
@@ -300,12 +252,14 @@ def main() -> None:
     options = parser.parse_args()
     if options.worker:
         return answer(Case(**json.loads(options.worker)))
+    gpu = options.model and torch.cuda.is_available()
+    options.threads = options.threads or ([1] if gpu else [1, 2])
     if min(options.repeats, *options.threads, *(options.input or ())) < 1:
         sys.exit("error: --repeats, --threads and --input take numbers from 1 on")
     if options.input and not options.model:
         sys.exit("error: --input needs --model")
-    if options.model and (options.other or options.recipes):
-        sys.exit("error: --model measures one file: leave out --other and --recipes")
+    if options.model and options.other:
+        sys.exit("error: --model measures one file: leave out --other")
     checkouts = [ROOT, *([options.other.resolve()] if options.other else [])]
     if not (checkouts[-1] / "src" / "losh").is_dir():
         sys.exit(f"error: --other {options.other} is not a checkout: it has no src/losh")
@@ -315,16 +269,11 @@ def main() -> None:
         from benchmarks.model_cost import print_cost
 
         return print_cost(options)
-    variants = [options.forms or []] if options.forms or not gpu else ON_GPU
     print("| case | threads | training step, s | prediction, s | peak memory, GB |")
     print("|---|---|---|---|---|", flush=True)
-    if options.recipes:
-        options.sizes, options.bases, options.losh_only = options.recipes, [""], True
-    for threads, size, base, forms in product(
-        options.threads, options.sizes, options.bases, variants
-    ):
+    for threads, size, base in product(options.threads, options.sizes, options.bases):
         cases = [
-            Case(base, losh, size, threads, forms, str(checkout))
+            Case(base, losh, size, threads, str(checkout))
             for checkout in checkouts
             for losh in ((True,) if options.losh_only else (False, True))
         ]

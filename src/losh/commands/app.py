@@ -283,7 +283,7 @@ def disk(
 @app.command()
 def doctor(
     gpu: Annotated[
-        bool, typer.Option("--gpu", help="train and predict on the GPUs, and compare with the CPU")
+        bool, typer.Option("--gpu", help="compare the GPUs with the CPU, and time the training")
     ] = False,
 ) -> None:
     """Show what this machine has, which data and weights are here, and the next command."""

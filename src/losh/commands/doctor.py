@@ -58,6 +58,8 @@ def print_doctor() -> None:
 def print_gpu_check() -> None:
     """Train and predict on the GPUs and on the CPU; print both results for a bug report.
 
+    In a project, then print what its training will cost.
+
     Raises:
         UserError: a package is missing, there is no GPU, or its results differ from the CPU's.
     """
@@ -80,6 +82,12 @@ def print_gpu_check() -> None:
             rows.append(row)
     finally:  # in one piece below the progress bars, also after a crash
         _print_rows(rows)
+    if is_repository(Path()):
+        from losh.commands.cost.table import cost_lines
+
+        print()
+        for line in cost_lines():
+            print(line, flush=True)
 
 
 def _machine(missing: list[str]) -> list[tuple[str, str]]:

@@ -62,7 +62,7 @@ def check_gpus() -> Iterator[Row]:
     with (
         tempfile.TemporaryDirectory() as folder,
         contextlib.chdir(folder),
-        _variables(LOSH_CLUSTER=""),
+        variables(LOSH_CLUSTER=""),
     ):
         differences = []
         with contextlib.redirect_stdout(io.StringIO()):
@@ -73,7 +73,7 @@ def check_gpus() -> Iterator[Row]:
             describe_train_data([NAME], DATA / "train_data.json", DATA)
         yield f"flow {gpus[0].type}", f"{seconds:.1f} s"
 
-        with _variables(LOSH_DEVICE="cpu"):
+        with variables(LOSH_DEVICE="cpu"):
             cpu_loss, seconds = _train(params, Path("cpu"), 1)
         yield "train cpu", f"float32, loss {cpu_loss:.3f}, {seconds:.1f} s"
         precisions = {"": "auto"}
@@ -104,7 +104,7 @@ def check_gpus() -> Iterator[Row]:
 
 
 @contextlib.contextmanager
-def _variables(**values: str) -> Iterator[None]:
+def variables(**values: str) -> Iterator[None]:
     """Set environment variables for a block; afterwards all are as they were before it."""
     before = dict(os.environ)
     os.environ.update(values)
@@ -133,7 +133,7 @@ def _prepare(batch_size: int) -> Params:
 def _train(params: Params, out: Path, processes: int) -> tuple[float, float]:
     """Return the loss of the last epoch, and the seconds from the start of the processes."""
     start = time.monotonic()
-    with _variables():  # `launch` sets some
+    with variables():  # `launch` sets some
         launch(partial(_train_quietly, params, out), processes)
     summary = read_json(out / "train.json", "losh doctor --gpu")
     return summary["loss"]["total"], time.monotonic() - start

@@ -324,4 +324,4 @@ def write_fields(path: Path, fields: Mapping[Pair, np.ndarray]) -> None:
         for i, chunk in enumerate(chunks):
             flow.id.write_direct_chunk((i, 0, 0, 0), chunk)
     with atomic_write(path) as part:
-        part.write_bytes(data.getbuffer())
+        part.write_bytes(data.getvalue())
