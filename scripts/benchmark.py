@@ -248,6 +248,7 @@ def main() -> None:
         metavar=("FRAMES", "HEIGHT", "WIDTH"),
         help="of --model; default: its window, and 16:9 at the size of its training",
     )
+    parser.add_argument("--bf16", action="store_true", help="run --model in bf16")
     parser.add_argument("--worker", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.worker:
@@ -256,8 +257,8 @@ def main() -> None:
     options.threads = options.threads or ([1] if gpu else [1, 2])
     if min(options.repeats, *options.threads, *(options.input or ())) < 1:
         sys.exit("error: --repeats, --threads and --input take numbers from 1 on")
-    if options.input and not options.model:
-        sys.exit("error: --input needs --model")
+    if (options.input or options.bf16) and not options.model:
+        sys.exit("error: --input and --bf16 need --model")
     if options.model and options.other:
         sys.exit("error: --model measures one file: leave out --other")
     checkouts = [ROOT, *([options.other.resolve()] if options.other else [])]

@@ -72,7 +72,7 @@ def print_cost(options: Namespace) -> None:
     pad = torch.ones(1, frames, *padded, dtype=torch.bool)
     pad[..., :height, :width] = False
     clips = Clips(torch.randn(1, frames, 3, *padded), pad, torch.arange(frames)[None]).to(device)
-    dtype = torch.bfloat16 if "bf16" in (options.forms or ()) else torch.float32
+    dtype = torch.bfloat16 if options.bf16 else torch.float32
 
     def predict() -> float:
         began = time.perf_counter()
