@@ -43,11 +43,11 @@ def project(tmp_path, monkeypatch):
 
 @pytest.fixture
 def steps(monkeypatch):
-    """The trainer and the clips of each step that was done."""
+    """The trainer and the padded clips of each step that was done."""
     done, step = [], Trainer._step
 
     def noted(trainer, loaded):
-        done.append((trainer, [*loaded]))
+        done.append((trainer, loaded))
         return step(trainer, loaded)
 
     monkeypatch.setattr(Trainer, "_step", noted)
@@ -80,7 +80,7 @@ def test_clips_are_sized_and_annotated_as_their_dataset(kind, size, annotated, p
     for _, clips in steps:
         assert [clip.frames.shape for clip in clips] == [(4, *size, 3)] * 2
         assert all(clip.masks.shape[1] == annotated and clip.masks.any() for clip in clips)
-        assert all(clip.flow["valid"].any() == (kind != "refcoco") for clip in clips)
+        assert clips.parts[0].flow.valid.any() == (kind != "refcoco")
     assert len(steps) == 4 and steps[0][0].optimizer.state and cost.step_ms > 1
     assert cost.hours == pytest.approx(cost.plan.steps * cost.step_ms / 3.6e6, rel=0.01)
     assert {path.name for path in Path().iterdir()} <= {"dvc.yaml", "params.yaml"}
@@ -120,7 +120,8 @@ def test_frozen_encoders_are_cached_and_clips_are_paired(project, steps, tmp_pat
     changes = {"train__augmentation__pairs__probability": 1.0, **save_frozen_encoders(tmp_path)}
     project("jhmdb_sentences", **changes)
     timing.measure()
-    assert all(x.features and len(x.samples) == 2 for _, clips in steps for x in clips)
+    assert all(part.features for _, clips in steps for part in clips.parts)
+    assert {len(clip.samples) for _, clips in steps for clip in clips} == {2}
 
 
 def test_samwise_trains_its_adapters_on_a_random_sam2(project, steps):
@@ -158,7 +159,7 @@ def test_prepared_data_give_the_steps_and_the_size(project, steps, tiny_data):
     plan = timing.measure().plan
     real = timing.ClipTraining(timing.project_params(), tiny_data)
     assert (plan.steps, plan.counted_from) == (2 * len(real.trained), "the prepared data")
-    assert steps[0][1][0].frames.shape[1:3] != (48, 85)
+    assert next(iter(steps[0][1])).frames.shape[1:3] != (48, 85)
     assert timing.plan_of(timing.project_params({"frames.window": 6})).steps == 2 * 15_747
 
 
@@ -200,6 +201,8 @@ def test_doctor_prints_a_row_for_each_setting(project, gpu, steps, monkeypatch, 
     assert re.search(r"3 epoch\(s\) are [\d,]+ steps, by published counts", out)
     for name in ("as in params.yaml", "train.precision=bf16"):
         assert re.search(rf"^{name}( +[\d.]+){{3}} +\?( +[\d.]+){{3}}$", out, re.MULTILINE)
+    for name in ("cuda_graphs", "compile"):
+        assert re.search(rf"^train.{name}=true +fails here .*no compiler\)$", out, re.MULTILINE)
     types = dict.fromkeys(trainer.compute.dtype for trainer, _ in steps)
     assert [*types] == [torch.float32, torch.bfloat16]
 

@@ -61,7 +61,7 @@ def _faster(params: Params) -> Iterator[dict[str, Any]]:
     if best.dtype == torch.bfloat16 != Compute.choose(options.precision).dtype:
         yield {"train.precision": "bf16"}
     for key in ("cuda_graphs", "compile") if best.device.type == "cuda" else ():
-        if not getattr(options, key, True):
+        if not getattr(options, key):
             yield {f"train.{key}": True}
 
 

@@ -25,7 +25,6 @@ from losh.core.params import Params
 from losh.core.runtime.compute import Compute
 from losh.core.runtime.distributed import Processes, processes_wanted
 from losh.core.runtime.layout import PARAMS
-from losh.data.clips.batches import load_batches
 from losh.data.clips.dataset import readable
 from losh.errors import UserError, is_out_of_memory
 from losh.train.clip_training import ClipTraining
@@ -160,8 +159,10 @@ def _time_steps(
     state, live = folder / "state.pt", folder / "live"
     trainer = Trainer(task, dataset, batches, options, processes, state, live)
     assert trainer.micro_batching
-    steps = [readable(batch) for batch in load_batches(dataset, [*batches.epoch(0)], device)]
+    # As the loader's workers give them; its shared memory may not hold all at once.
+    steps = [task.collate(readable([dataset[x] for x in batch])) for batch in batches.epoch(0)]
     if device.type == "cuda":
+        steps = [step.pin_memory() for step in steps]
         torch.cuda.reset_peak_memory_stats(device)
     try:
         first, passes = _seconds(trainer, steps), [_seconds(trainer, steps)]
