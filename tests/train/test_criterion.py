@@ -341,3 +341,48 @@ def test_large_masks_give_the_same_losses_and_gradients_and_keep_less(base) -> N
     *lean, kept_lean = step(1)
     torch.testing.assert_close(lean, whole)
     assert kept > 80 and kept_lean == 0, "frames of the full size"
+
+
+def calls_of_losses(losses_of, monkeypatch) -> list[int]:
+    """Note the number of expressions in each call of the objective's `losses`."""
+    calls, usual = [], losses_of.objective.losses
+    monkeypatch.setattr(
+        losses_of.objective, "losses", lambda *x: calls.append(len(x[2])) or usual(*x)
+    )
+    return calls
+
+
+@pytest.mark.parametrize("base", ["mttr", "referformer", "sgmg"])
+def test_the_losses_run_once_but_a_subclass_gets_each_layer_and_stream_alone(base, monkeypatch):
+    """An own loss may compare the expressions of its batch. Both ways give the same losses."""
+    model, targets = small_model(base=base), random_targets((2, 3))
+    output, stacked, own = run(model), criterion(model), criterion(model)
+    own.objective.__class__ = type("Own", (type(own.objective),), {})
+    calls = [calls_of_losses(one, monkeypatch) for one in (stacked, own)]
+    torch.testing.assert_close(stacked(output, targets), own(output, targets))
+    assert calls == [[8], [2, 2, 2, 2]]
+
+
+@pytest.mark.parametrize("budget", [1, 2**30])
+def test_a_mere_sum_in_a_stacked_objective_has_one_name_and_counts_in_full(budget, monkeypatch):
+    model, targets = small_model(base="sgmg"), random_targets((2, 3))
+    output, losses_of = run(model), criterion(model)
+    objective, usual = losses_of.objective, losses_of.objective.losses
+    objective.budget, before = budget, losses_of(output, targets)
+
+    def with_a_copy(*given):
+        found = usual(*given)
+        return found | {"copy": dataclasses.replace(found["dice"], terms=None)}
+
+    monkeypatch.setattr(objective, "losses", with_a_copy)
+    after = losses_of(output, targets)
+    assert after.keys() - before.keys() == {"copy"}
+    torch.testing.assert_close(after["copy"], before["dice"] + before["dice_0"])
+    torch.testing.assert_close(after["total"], before["total"] + 5 * after["copy"])
+
+
+def test_single_instances_are_matched_as_scipy_would() -> None:
+    costs = [torch.tensor([[3.0], [1], [1]]), torch.zeros(3, 0), torch.tensor([[2.0], [5], [0]])]
+    by_scipy = assign([*costs, torch.zeros(3, 2)])[:3]
+    torch.testing.assert_close(assign(costs), by_scipy)
+    assert [query.tolist() for query, _ in by_scipy] == [[1], [], [2]]

@@ -56,13 +56,16 @@ def assert_same(found, expected):
 def test_graphs_follow_new_clips_sentences_sizes_and_weights(base, text):
     model = opened(small_model(base=base, backbone=WIDE)).train().cuda()
     model.text_encoder.frozen = text is words
+    for module in model.text_encoder.modules():
+        if isinstance(module, torch.nn.Dropout):
+            module.p = 0.0
     plain, replayed = (TrainingStep(model, criterion_of(model)) for _ in range(2))
     replayed.graphed = GraphedNetwork(model)
     batches = [batch_of(i, size, text).to("cuda") for i, size in enumerate(SIZES)]
     with Compute.choose().switches():
         for _ in range(2):
-            model.eval() if text is sentence_ids else None  # the text encoder has dropout
-            assert_same(accumulated(replayed, batches), accumulated(plain, batches))
+            expected = accumulated(plain, batches)
+            assert_same(accumulated(replayed, batches), expected)
             model.base.queries.weight.data.mul_(0.5)
     assert len(replayed.graphed._graphs) == 2
 
@@ -77,6 +80,24 @@ def test_each_replay_draws_the_dropout_of_its_seed():
         totals.append(accumulated(step, [batch])[0][0]["total"])
     assert totals[0] == pytest.approx(totals[2], rel=1e-5)
     assert totals[0] != pytest.approx(totals[1], rel=1e-4)
+
+
+@pytest.mark.integration
+def test_compiled_blocks_and_losses_take_a_new_size_without_compiling_again():
+    model = opened(
+        small_model(base="sgmg", backbone={"name": "timm/test_resnet", "checkpoint": None})
+    )
+    step, compiled = TrainingStep(model.train(), criterion_of(model)), []
+    batches = [batch_of(i, size, words) for i, size in enumerate([(96, 160), (128, 224)])]
+    expected = accumulated(step, batches)
+    model.compile_blocks()
+    step.criterion.objective.compile()
+    torch.compiler.reset()
+    with torch.compiler.set_stance(force_backend=lambda graph, _: compiled.append(graph) or graph):
+        accumulated(step, batches[:1])
+        at_first = len(compiled)
+        assert_same(accumulated(step, batches), expected)
+    assert len(compiled) == at_first > 1
 
 
 @on_gpu

@@ -1,6 +1,7 @@
 """Training on tiny data: outputs, switches, rates, the split, and losses that are not finite."""
 
 import json
+import multiprocessing
 import subprocess
 from pathlib import Path
 
@@ -11,6 +12,8 @@ from fixtures.drawn_clip import Clip, draw_clip
 from fixtures.tiny_training import prepare_dataset, tiny_params
 from safetensors.torch import load_file
 
+from losh.data.clips.batches import load_batches
+from losh.data.clips.padding import PaddedStep
 from losh.data.train_data import describe_train_data
 from losh.networks.losh.checkpoint import build_model, load_model
 from losh.train.criterion import Criterion
@@ -43,6 +46,22 @@ def test_it_writes_weights_curves_and_a_summary(tiny_data: Path, tmp_path: Path,
         assert [line.split()[0] for line in lines[1:]] == ["1", "2", "3"]
     assert (tmp_path / "metrics" / "train" / "curves.png").stat().st_size > 10_000
     assert weights(tmp_path, "model").keys() == weights(tmp_path).keys()
+
+
+def test_one_set_of_workers_pads_all_epochs_and_changes_no_weight(tiny_data, tmp_path, monkeypatch):
+    step, given, loaders = Trainer._step, [], []
+    changes = {"train__validation_fraction": 0.0, "train__micro_batch": 3}
+    run(tmp_path / "alone", tiny_data, **changes)
+    monkeypatch.setenv("LOSH_WORKERS", "1")
+    monkeypatch.setattr(Trainer, "_step", lambda t, x: given.append(type(x)) or step(t, x))
+    monkeypatch.setattr(
+        "losh.train.trainer.load_batches", lambda *x: loaders.append(x) or load_batches(*x)
+    )
+    others = multiprocessing.active_children()
+    summary = run(tmp_path / "ahead", tiny_data, **changes)
+    assert len(loaders) == 1 and given == [list] + [PaddedStep] * (summary["steps"] - 1)
+    assert summary["epochs"] == 3 and {*multiprocessing.active_children()} <= {*others}
+    torch.testing.assert_close(*(weights(tmp_path / x) for x in ("alone", "ahead")), atol=0, rtol=0)
 
 
 def test_denormals_are_flushed_in_a_step_and_nowhere_else(tiny_data: Path, tmp_path, monkeypatch):

@@ -24,6 +24,7 @@ from losh.errors import NotFinite, some_of
 from losh.inference.cached_features import open_features
 from losh.inference.predictor import Predictor
 from losh.networks.batch_norm import SharedBatchNorm
+from losh.networks.kernels import triton_runs
 from losh.networks.losh.checkpoint import save_model
 from losh.networks.losh.header import learnt_by, learnt_entry
 from losh.networks.losh.losh import LoSh
@@ -122,17 +123,20 @@ class ClipTraining(TrainingTask):
         options, model = self.params.train, self.model
         if self.compute.device.type != "cuda":
             return
-        if options.compile:
+        is_shared = processes.world > 1 and SharedBatchNorm in map(type, model.modules())
+        notes = []
+        if options.compile and triton_runs():
             model.compile_blocks()
             self.criterion.objective.compile()
-        if not options.cuda_graphs:
-            return
-        is_shared = processes.world > 1 and SharedBatchNorm in map(type, model.modules())
-        if not (model.is_checkpointed or is_shared):
+        elif options.compile:
+            notes.append("train.compile has no effect without Triton")
+        if options.cuda_graphs and not (model.is_checkpointed or is_shared):
             self.step.graphed = GraphedNetwork(model)
-        elif processes.is_main:
+        elif options.cuda_graphs:
             why = "batch norms that the GPUs share" if is_shared else "activation checkpointing"
-            print(f"note: train.cuda_graphs has no effect with {why}")
+            notes.append(f"train.cuda_graphs has no effect with {why}")
+        for note in notes if processes.is_main else ():
+            print(f"note: {note}")
 
     def parts(self, loaded: list[LoadedClip] | PaddedStep, device: torch.device) -> list[Batch]:
         if isinstance(loaded, PaddedStep):

@@ -27,7 +27,12 @@ def can_fuse(x: Tensor, depth: int) -> bool:
 @torch.compiler.assume_constant_result
 def _are_usable() -> bool:
     is_off = os.environ.get("LOSH_KERNELS") == "0" or torch.are_deterministic_algorithms_enabled()
-    return not is_off and torch.cuda.is_initialized() and _triton_runs()
+    return not is_off and triton_runs()
+
+
+def triton_runs() -> bool:
+    """Whether Triton serves the GPU that is in use; if it fails, a note says why, once."""
+    return torch.cuda.is_initialized() and _triton_runs()
 
 
 @cache
