@@ -109,7 +109,7 @@ def paths_of(model, size=SIZE, annotated=(1,)):
 
     def masks():
         pair = "abcde", "abc"
-        found, _ = tracker.predict(*tracker._encode(images, ()), [pair], {pair: 0})[pair]
+        found, _ = tracker.predict(tracker._encode(images, ()), [pair], {pair: 0})[pair]
         return torch.cat([x.flatten() for x in (found.scores, *found.logits)])
 
     return {"loss": loss, "masks": masks}

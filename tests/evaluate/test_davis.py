@@ -5,9 +5,9 @@ import pytest
 from fixtures.literal_davis import literal_f, literal_j
 
 from losh.core.media.j_and_f import JF, boundary_map, j_and_f, pairwise_j_and_f, tolerance_of
+from losh.core.media.patches import label_map
 from losh.evaluate.davis import UnsupervisedVideo
 from losh.evaluate.videos import scores_by_set
-from losh.inference.masks import label_map
 
 
 def box(top: int, left: int, height: int, width: int, size: tuple[int, int] = (60, 80)):

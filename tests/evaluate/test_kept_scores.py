@@ -16,7 +16,7 @@ from PIL import Image
 
 from losh.core.params import FolderParams
 from losh.core.reuse import cache_key
-from losh.inference import finished_parts
+from losh.evaluate import scored_folders
 from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import build_model, load_model, save_model
 from losh.networks.pretrained.frozen.vision import FrameEncoders
@@ -145,8 +145,8 @@ def test_the_oldest_models_scores_make_room(untrained, monkeypatch):
         (folder := Path("scratch/evaluate/scored", str(age))).mkdir(parents=True)
         (folder / "part.zip").write_bytes(bytes(100))
         os.utime(folder, (100 - age, 100 - age))
-    monkeypatch.setattr(finished_parts, "ALWAYS_KEPT", 1)
-    monkeypatch.setattr(finished_parts, "KEPT_BYTES", 250)
+    monkeypatch.setattr(scored_folders, "ALWAYS_KEPT", 1)
+    monkeypatch.setattr(scored_folders, "KEPT_BYTES", 250)
     score(untrained)
     assert sorted(path.name for path in folder.parent.glob("[!.]*")) == ["1", "2"]
 

@@ -5,6 +5,7 @@ that cannot be read.
 import io
 import zipfile
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from tempfile import mkdtemp
 
@@ -37,7 +38,7 @@ from losh.evaluate.evaluation import predict_dataset
 from losh.evaluate.mask_files import mask_png
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.request import Request
-from losh.evaluate.setup import DatasetSetup, ModelSetup
+from losh.evaluate.setup import Setup
 from losh.evaluate.videos import (
     merge_submissions,
     score_davis,
@@ -45,15 +46,16 @@ from losh.evaluate.videos import (
     score_youtube_vos,
 )
 from losh.inference.finished_parts import FinishedParts
-from losh.inference.job import Job, ModelFile
+from losh.inference.job import Job
 from losh.inference.segmenter import Segmenter
+from losh.networks.losh.found_file import ModelFile
 
-Setup = Callable[..., tuple[ModelSetup, pd.DataFrame]]
+Prepare = Callable[..., tuple[Setup, pd.DataFrame]]
 
 
 @pytest.fixture
-def setup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Setup:
-    """Store a release; return (ModelSetup, expressions that are not for training). The tracker
+def setup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Prepare:
+    """Store a release; return (Setup, expressions that are not for training). The tracker
     predicts `predict(sentence)`.
     """
 
@@ -69,12 +71,12 @@ def setup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Setup:
         if damage:
             damage(store)
         (tmp_path / "evaluate").mkdir(exist_ok=True)
-        data = DatasetSetup(store, tmp_path, params, processes, tmp_path / "evaluate")
+        data = Setup(store, tmp_path, params, processes, tmp_path / "evaluate")
         table = pd.read_csv(tmp_path / "raw" / "expressions.csv", dtype=str, keep_default_na=False)
         model = Segmenter(FixedTracker(predict))
         job = Job(ModelFile(Path(), {}, ""), params, store, tmp_path, load=lambda: model)
         kept, protocol = FinishedParts(Path(mkdtemp(dir=tmp_path))), protocol_of(store.index)
-        setup = data.with_masks(predict_dataset(data, Request(job), protocol, table, kept))
+        setup = replace(data, masks=predict_dataset(data, Request(job), protocol, table, kept))
         return setup, table[table["split"] != "train"]
 
     return prepare
@@ -104,7 +106,9 @@ def predict_boxes(sentence: str) -> np.ndarray:
     return PREDICTED if "red" in sentence else TWO
 
 
-def test_void_counts_for_nobody_in_j_and_f_of_both_protocols(setup: Setup, tmp_path: Path) -> None:
+def test_void_counts_for_nobody_in_j_and_f_of_both_protocols(
+    setup: Prepare, tmp_path: Path
+) -> None:
     context, expressions = setup(
         davis_with_void(tmp_path / "d", VOID_AREA), "refer_davis17", predict_boxes
     )

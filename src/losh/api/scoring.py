@@ -28,14 +28,15 @@ from losh.evaluate.evaluation import predict_dataset
 from losh.evaluate.metric_names import require_free_names
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.request import Request
-from losh.evaluate.setup import DatasetSetup
+from losh.evaluate.setup import Setup
 from losh.inference.factory import network_segmenter
 from losh.inference.finished_parts import FinishedParts
-from losh.inference.job import Job, ModelFile
+from losh.inference.job import Job
 from losh.inference.network import NetworkSegmenter
 from losh.inference.options import Options
 from losh.inference.predictor import Predictor
 from losh.inference.uncached_size import UncachedSize
+from losh.networks.losh.found_file import ModelFile
 from losh.train.clip_training import validate
 
 
@@ -112,10 +113,10 @@ def _score_dataset(params: Params, network: nn.Module, root: Path, name: str) ->
     rules["features"] = root / "features" / name if params.caches_frames else None
     with _evaluating(params, network, **rules) as model, tempfile.TemporaryDirectory() as out:
         alone = Processes(0, 1, model.predictor.texts.device)
-        data = DatasetSetup(store, root, quiet, alone, Path(out))
+        data = Setup(store, root, quiet, alone, Path(out))
         job = Job(ModelFile(Path(), model.config, ""), quiet, store, root, load=lambda: model)
         masks = predict_dataset(data, Request(job), protocol, table, FinishedParts(Path(out)))
-        result = protocol.score_dataset(data.with_masks(masks), table, name)
+        result = protocol.score_dataset(replace(data, masks=masks), table, name)
     scored = sum(row.overlap is not None for row in result.rows)
     return result.metrics | {"samples": scored, "skipped": len(result.skipped)}
 

@@ -20,7 +20,7 @@ from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_s
 from losh.evaluate.mask_files import MaskNames, mask_png
 from losh.evaluate.mask_metrics import measure_mask
 from losh.evaluate.oracles import GROUPS, SINGLE_FRAME, Baselines, expected_scores
-from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, ShownMask, ShownSample
+from losh.evaluate.setup import ExpressionRow, Result, Setup, ShownMask, ShownSample
 from losh.inference.finished_parts import Part
 from losh.inference.masks import SampleMasks
 from losh.inference.segmenter import SampleSet, frame_of
@@ -40,7 +40,7 @@ class ScoredSample:
     """Expected IoU of the best single-frame guess; None if unknown."""
 
 
-def score_samples(setup: ModelSetup, samples: list[Sample]) -> Result:
+def score_samples(setup: Setup, samples: list[Sample]) -> Result:
     """Score the masks of each sample's annotated frame by IoU, precision and mAP.
 
     The best query's mask gives the IoUs and precisions. mAP is computed from all queries' masks, as
@@ -64,7 +64,7 @@ def _with_sample(row: ExpressionRow, sample: Sample) -> ExpressionRow:
     return replace(row, expression_set=sample.expression_set, shown=shown)
 
 
-def _score_share(setup: ModelSetup, wanted: SampleSet) -> dict[Sample, ScoredSample]:
+def _score_share(setup: Setup, wanted: SampleSet) -> dict[Sample, ScoredSample]:
     """Score this process's batches, as far as their scores are not kept; keep each when done."""
     batches, scored = setup.masks.batches(wanted), dict[Sample, ScoredSample]()
     names, identity = MaskNames(setup.store.index), cache(setup.identity)
@@ -96,7 +96,7 @@ def _score_share(setup: ModelSetup, wanted: SampleSet) -> dict[Sample, ScoredSam
 
 
 def _score_sample(
-    setup: ModelSetup,
+    setup: Setup,
     baselines: Baselines,
     sample: Sample,
     truths: Annotation,

@@ -27,9 +27,8 @@ from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.overlays import TINT, TRUTH, draw_masks, encode_jpeg, enlarged, grey
 from losh.evaluate.setup import (
     DIGITS,
-    DatasetSetup,
     ExpressionRow,
-    ModelSetup,
+    Setup,
     ShownMask,
     ShownSample,
 )
@@ -45,7 +44,7 @@ Tile = tuple[dict[str, Any], np.ndarray]
 """A picture's entry in cases.json, and the picture: uint8 [h, w, 3] RGB."""
 
 
-def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
+def write_cases(setup: Setup, rows: list[ExpressionRow]) -> None:
     """Write as many cases as `pictures` says: a third best, a third median, a third worst.
 
     pictures/ holds an overlay of each; file names begin with the quality. cases/ holds the strips
@@ -109,7 +108,7 @@ def _ranked(rows: list[ExpressionRow]) -> list[ExpressionRow]:
     return sorted((row for row in rows if row.shown), key=lambda row: (row.quality, row.key))
 
 
-def samples_of_strips(setup: DatasetSetup, rows: list[ExpressionRow]) -> list[Sample]:
+def samples_of_strips(setup: Setup, rows: list[ExpressionRow]) -> list[Sample]:
     """Return the samples whose strips show each stream, even one that the rule does not run.
 
     None of a user's folder, where an edit of one video must predict no other.
@@ -143,7 +142,7 @@ def _worse_frame(
 
 
 def write_comparison(
-    setup: DatasetSetup, cases: list[tuple[str, ExpressionRow, float, np.ndarray]]
+    setup: Setup, cases: list[tuple[str, ExpressionRow, float, np.ndarray]]
 ) -> None:
     """Write strips of a frame and its masks by losh_sam2 and by the trained model to subjects/.
 
@@ -243,7 +242,7 @@ def draw_moments(store: FrameStore, row: ExpressionRow, shown: ShownMask) -> Ite
         yield entry, draw_masks(grey(_small(store.frame(row.video, t))), mask, true, TINT)
 
 
-def draw_strip(setup: DatasetSetup, row: ExpressionRow, shown: ShownMask) -> Iterator[Tile]:
+def draw_strip(setup: Setup, row: ExpressionRow, shown: ShownMask) -> Iterator[Tile]:
     """Yield the pictures of a case.
 
     They are frames before and after, the truth (where the frame shows the object), and the mask of
@@ -285,14 +284,14 @@ def _partner(store: FrameStore, row: ExpressionRow, rows: list[ExpressionRow]) -
             return
 
 
-def _masks_of(setup: DatasetSetup, shown: ShownMask) -> tuple[dict[str, np.ndarray], str]:
+def _masks_of(setup: Setup, shown: ShownMask) -> tuple[dict[str, np.ndarray], str]:
     """Return the masks of MASKS that there are, bool [H, W] each, and which of them is scored."""
     scored = decode(shown.scored)
     if shown.streams:
         streams = {name: decode(code) for name, code in shown.streams.items()}
         return streams | {"joint": scored}, "joint"
     both = None
-    if isinstance(setup, ModelSetup) and isinstance(shown, ShownSample):
+    if isinstance(shown, ShownSample):
         both = setup.streams.get(shown.sample)
     if both is None:
         return {"joint": scored}, "joint"

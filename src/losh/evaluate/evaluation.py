@@ -33,13 +33,15 @@ from losh.evaluate.metric_names import require_free_names
 from losh.evaluate.protocols import Protocol, protocol_of
 from losh.evaluate.request import Request, Scored
 from losh.evaluate.result_files import write_result
-from losh.evaluate.setup import DatasetSetup, ModelSetup, Result
+from losh.evaluate.scored_folders import finished_parts
+from losh.evaluate.setup import Result, Setup
+from losh.evaluate.strip_streams import predict_streams
 from losh.evaluate.subset import mark_trial
 from losh.evaluate.untrained import Untrained, without_outputs
-from losh.inference.finished_parts import FinishedParts, Part, finished_parts
-from losh.inference.job import Job, ModelFile
-from losh.inference.predict import predict_streams
+from losh.inference.finished_parts import FinishedParts, Part
+from losh.inference.job import Job
 from losh.model_kinds import kind_of
+from losh.networks.losh.found_file import ModelFile
 from losh.networks.losh.header import FINE_TUNED, GIVEN_MASKS, config_of
 
 
@@ -98,7 +100,7 @@ def evaluate(
     try:
         out = root / "evaluate" / name
         require_shared_folder(out, processes)
-        data = DatasetSetup(FrameStore(root / "frames" / name), root, params, processes, out)
+        data = Setup(FrameStore(root / "frames" / name), root, params, processes, out)
         path = model_file(Path(model or root / "model" / "model.safetensors"))
         if not (given := config_of(path).get(GIVEN_MASKS, {})):
             path = _file_of_epoch(path, params.epoch)
@@ -112,7 +114,7 @@ def evaluate(
         distributed.stop()
 
 
-def score_model(data: DatasetSetup, request: Request) -> Scored:
+def score_model(data: Setup, request: Request) -> Scored:
     """Score a model or given masks and, if asked, the weights before training."""
     if request.masks:
         return _score_given(replace(data, submits=False), request, request.masks)
@@ -128,8 +130,8 @@ def score_model(data: DatasetSetup, request: Request) -> Scored:
 
 
 def predict_and_score(
-    data: DatasetSetup, request: Request, expressions: pd.DataFrame | None = None, title: str = ""
-) -> tuple[ModelSetup, Result]:
+    data: Setup, request: Request, expressions: pd.DataFrame | None = None, title: str = ""
+) -> tuple[Setup, Result]:
     """Predict the masks of a dataset's expressions, and score them, as far as neither is kept.
 
     Args:
@@ -144,7 +146,7 @@ def predict_and_score(
     with finished_parts(job.scratch, name, processes, out, request.keeps) as scores:
         kept = FinishedParts(scores.folder, out)
         masks = predict_dataset(data, request, protocol, table, kept)
-        setup = data.with_masks(masks, finished=scores, code=code, job=job)
+        setup = replace(data, masks=masks, finished=scores, code=code, job=job, streams={})
         result = score(setup, protocol, table, title, kept.reused)
         for sample in samples_of_strips(data, result.rows) if processes.is_main else ():
             setup.streams[sample] = predict_streams(job, sample, kept)
@@ -152,7 +154,7 @@ def predict_and_score(
 
 
 def predict_dataset(
-    data: DatasetSetup,
+    data: Setup,
     request: Request,
     protocol: Protocol,
     table: pd.DataFrame,
@@ -170,7 +172,7 @@ def predict_dataset(
 
 
 def score(
-    setup: ModelSetup, protocol: Protocol, table: pd.DataFrame, title: str = "", kept_masks: int = 0
+    setup: Setup, protocol: Protocol, table: pd.DataFrame, title: str = "", kept_masks: int = 0
 ) -> Result:
     """Score the masks of a dataset's expressions, as far as their scores are not kept.
 
@@ -191,7 +193,7 @@ def score(
 
 
 def score_untrained(
-    data: DatasetSetup, request: Request, expressions: pd.DataFrame | None = None
+    data: Setup, request: Request, expressions: pd.DataFrame | None = None
 ) -> Untrained:
     """Score a training's start or a model's part, without outputs; experiments share the work."""
     title = f"by {request.job.part} alone" if request.job.part else "before training"
@@ -199,12 +201,12 @@ def score_untrained(
         return Untrained(predict_and_score(plain, request, expressions, title)[1])
 
 
-def _score_given(data: DatasetSetup, request: Request, path: Path) -> Scored:
+def _score_given(data: Setup, request: Request, path: Path) -> Scored:
     require_free_names()
     job, processes, table = request.job, data.processes, data.expressions()
     digest, masks = files_digest(path, job.scratch), GivenMasks(path, data)
     if request.has_others and not masks.files.mentions(data.store.videos):
-        setup, result = data.with_masks(masks), Result()
+        setup, result = replace(data, masks=masks), Result()
         if processes.is_main:
             print(f"note: {path}: it has no video of {data.name}, which gets no scores")
     else:
@@ -213,7 +215,7 @@ def _score_given(data: DatasetSetup, request: Request, path: Path) -> Scored:
         name = fingerprint(request.scoring_digest(), digest, asked, masks.skips, request.keeps)
         out = data.root / "evaluate" / data.name
         with finished_parts(job.scratch, name, processes, out, request.keeps) as scores:
-            setup = data.with_masks(masks, finished=scores)
+            setup = replace(data, masks=masks, finished=scores)
             try:
                 notes = _check_once(masks, table, FinishedParts(scores.folder))
                 result = score(setup, protocol_of(data.store.index, request.whole_videos), table)
@@ -237,7 +239,7 @@ def _check_once(masks: GivenMasks, table: pd.DataFrame, kept: FinishedParts) -> 
     return part.values
 
 
-def _can_run(start: Job, data: DatasetSetup) -> bool:
+def _can_run(start: Job, data: Setup) -> bool:
     """Return False if it has other layers or frozen encoders, as `train.start_without` allows."""
     from losh.inference.cached_features import open_features
 
@@ -254,7 +256,7 @@ def _can_run(start: Job, data: DatasetSetup) -> bool:
     return True
 
 
-def _write_masks(setup: DatasetSetup, parts: list[Path]) -> None:
+def _write_masks(setup: Setup, parts: list[Path]) -> None:
     """Join the masks of all processes' scored batches and videos in masks.zip, if asked."""
     (setup.out / MASKS_ZIP).unlink(missing_ok=True)  # DVC removes it, torchrun does not
     if setup.params.write_masks and parts:

@@ -18,7 +18,7 @@ from losh.evaluate.mask_folders import expression_key
 from losh.evaluate.mask_layout import MaskLayout
 from losh.evaluate.masks import MaskSource
 from losh.evaluate.own_masks import OwnMasks
-from losh.evaluate.setup import DatasetSetup
+from losh.evaluate.setup import Setup
 from losh.inference.masks import FrameMask, SampleMasks, VideoMasks
 from losh.inference.segmenter import SampleSet, frame_of
 
@@ -42,7 +42,7 @@ class GivenMasks(MaskSource):
     With on_error `skip`, a mask that is missing or cannot be read counts as empty.
     """
 
-    def __init__(self, path: Path, data: DatasetSetup) -> None:
+    def __init__(self, path: Path, data: Setup) -> None:
         self.data, self.store, self.skips = data, data.store, data.params.on_error == "skip"
         self.files, self._has_masks = MaskFiles(path, self.store.index), True
         self._gaps: set[tuple[Any, int]] = set()

@@ -93,3 +93,7 @@ class KeptMasks(MaskSource):
             places = [self._places[name_of(sample)] for sample in batch]
             masks = read_masks(self.folder / places[0][0], list[SampleMasks])
             yield from zip(batch, (masks[place] for _, place in places), strict=True)
+
+
+NO_MASKS = KeptMasks(Path(), ())
+"""Before a prediction, and of a model that is scored by boxes."""

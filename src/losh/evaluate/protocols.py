@@ -14,7 +14,7 @@ from losh.evaluate.annotated_frames import score_samples
 from losh.evaluate.main_scores import ABSENT_SAMPLES
 from losh.evaluate.mask_metrics import mean_metrics
 from losh.evaluate.metric_names import require_free_names
-from losh.evaluate.setup import DatasetSetup, ModelSetup, Result
+from losh.evaluate.setup import Result, Setup
 from losh.evaluate.videos import score_davis, score_own_videos, score_youtube_vos
 from losh.inference.masks import Form
 
@@ -36,7 +36,7 @@ class Protocol(ABC):
             return dict(iter(splits))
         return {"": held_out} if len(held_out) else {}
 
-    def wanted(self, data: DatasetSetup, expressions: pd.DataFrame) -> pd.DataFrame:
+    def wanted(self, data: Setup, expressions: pd.DataFrame) -> pd.DataFrame:
         """Return those of a part's expressions that need masks."""
         return expressions
 
@@ -45,7 +45,7 @@ class Protocol(ABC):
         """The kind of masks that `score` takes."""
         return "samples"
 
-    def score_dataset(self, setup: ModelSetup, expressions: pd.DataFrame, name: str) -> Result:
+    def score_dataset(self, setup: Setup, expressions: pd.DataFrame, name: str) -> Result:
         """Score dataset `name`, given the table of all its expressions."""
         if not (splits := self.parts(expressions)):
             _say(setup, f"{name}: nothing to score, all its expressions are of the split train")
@@ -64,7 +64,7 @@ class Protocol(ABC):
         return result
 
     @abstractmethod
-    def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
+    def score(self, setup: Setup, expressions: pd.DataFrame, title: str) -> Result:
         """Score these expressions together."""
 
 
@@ -72,7 +72,7 @@ class Protocol(ABC):
 class AnnotatedFrames(Protocol):
     """One sample per expression and annotated frame, scored by IoU and mAP."""
 
-    def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
+    def score(self, setup: Setup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol."""
         samples, left_out = build_samples(setup.store, expressions, train=False)
         reasons = (f"; {n} expressions left out: {why}" for why, n in sorted(left_out.items()))
@@ -85,14 +85,14 @@ class AnnotatedFrames(Protocol):
 class WholeVideos(Protocol):
     """One sample per expression, scored by J and F over its video."""
 
-    scorer: Callable[[ModelSetup, pd.DataFrame], Result]
+    scorer: Callable[[Setup, pd.DataFrame], Result]
 
     @property
     def form(self) -> Form:
         """See Protocol."""
         return "label_maps" if self.scorer is score_davis else "videos"
 
-    def wanted(self, data: DatasetSetup, expressions: pd.DataFrame) -> pd.DataFrame:
+    def wanted(self, data: Setup, expressions: pd.DataFrame) -> pd.DataFrame:
         """See Protocol: those of stored videos, with a truth or for a submission."""
         public = [name for name, row in data.store.videos.items() if row["annotated"]]
         has_truth = expressions["video"].isin(public) & (expressions["instance"] != "")
@@ -100,7 +100,7 @@ class WholeVideos(Protocol):
             expressions["video"].isin(data.store.videos) & (has_truth | data.submits)
         ]
 
-    def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
+    def score(self, setup: Setup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol."""
         rows, lost = self.wanted(setup, expressions), ~expressions["video"].isin(setup.store.videos)
         if count := lost.sum():
@@ -143,6 +143,6 @@ def _add_mask_metrics(result: Result) -> None:
         result.metrics |= mean_metrics([row.metrics for row in result.rows])
 
 
-def _say(setup: ModelSetup, text: str) -> None:
+def _say(setup: Setup, text: str) -> None:
     if setup.processes.is_main:
         say_status(f"evaluate {text}")

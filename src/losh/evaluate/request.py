@@ -10,18 +10,18 @@ from losh.core.reuse.cache_key import cache_key
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.ranks import Rank
-from losh.evaluate.setup import DatasetSetup, Result
+from losh.evaluate.setup import Result, Setup
 from losh.inference.finished_parts import FinishedParts
 from losh.inference.job import Job, settings_digest
 from losh.inference.masks import Form, Predicted
 from losh.inference.predict import predict
 from losh.networks.losh.header import GIVEN_MASKS
 
-Scored = tuple[DatasetSetup, Result]
+Scored = tuple[Setup, Result]
 """The setup with the masks that were scored, and their result."""
 
 
-@dataclass(frozen=True)
+@dataclass
 class Request:
     """A model to score; see the arguments of `evaluate`."""
 

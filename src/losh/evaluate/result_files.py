@@ -30,13 +30,14 @@ from losh.evaluate.main_scores import (
     marks_of,
 )
 from losh.evaluate.mask_metrics import MASK_METRICS
+from losh.evaluate.masks import NO_MASKS
 from losh.evaluate.metric_names import column_of
-from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, Result
+from losh.evaluate.setup import DIGITS, ExpressionRow, Result, Setup
 from losh.evaluate.subset import subset_marks
 from losh.inference.uncached_size import UncachedSize
 
 
-def scores_of(setup: DatasetSetup, result: Result) -> dict[str, Any]:
+def scores_of(setup: Setup, result: Result) -> dict[str, Any]:
     """Return a result's scores, with the marks that a reader must know of."""
     for why in result.skipped[:10]:
         print(f"skipped: {why}")
@@ -56,7 +57,7 @@ def scores_of(setup: DatasetSetup, result: Result) -> dict[str, Any]:
     return scores
 
 
-def write_result(setup: DatasetSetup, result: Result, metrics: Path) -> dict[str, Any]:
+def write_result(setup: Setup, result: Result, metrics: Path) -> dict[str, Any]:
     """Write the scores, tables, plots and pictures of a dataset; return the scores."""
     name, scores = setup.name, scores_of(setup, result)
     overlaps = [row.overlap for row in result.rows if row.overlap is not None]
@@ -88,11 +89,11 @@ def write_result(setup: DatasetSetup, result: Result, metrics: Path) -> dict[str
     return summary
 
 
-def _marks(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, str]:
+def _marks(setup: Setup, rows: list[ExpressionRow]) -> dict[str, str]:
     """Say where the scores are not those of model.safetensors as it was trained."""
     epoch, changes = setup.params.epoch, []
-    has_masks = isinstance(setup, ModelSetup)  # boxes are scored without them
-    job = setup.job if isinstance(setup, ModelSetup) else None
+    has_masks = setup.masks is not NO_MASKS  # boxes are scored without them
+    job = setup.job
     if epoch and (job or not has_masks):
         changes.append("the last epoch" if epoch == "last" else f"epoch {epoch}")
     size = job.options.input_size(job.model.config) if job and job.has_network else None
@@ -108,7 +109,7 @@ def _marks(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, str]:
     return marks | _model_labels(setup, rows)
 
 
-def _model_labels(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, str]:
+def _model_labels(setup: Setup, rows: list[ExpressionRow]) -> dict[str, str]:
     """Say which scored sentences of a user's folder have a model's masks as their truth."""
     if not setup.store.traits.has_own_labels:
         return {}

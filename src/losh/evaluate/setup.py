@@ -1,7 +1,7 @@
-"""The inputs and outputs of an evaluation protocol: `ModelSetup`, scored rows, `Result`."""
+"""The inputs and outputs of an evaluation protocol: `Setup`, scored rows, `Result`."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -14,9 +14,10 @@ from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.ranks import Rank
 from losh.data.clips.samples import Sample, read_expressions
-from losh.evaluate.masks import MaskSource
+from losh.data.stage_outputs import of_video
+from losh.evaluate.masks import NO_MASKS, MaskSource
 from losh.inference.finished_parts import FinishedParts
-from losh.inference.job import OF_SCORES, Job, of_video
+from losh.inference.job import OF_SCORES, Job
 from losh.inference.masks import SampleMasks
 
 STREAMS = ("long", "short")
@@ -155,8 +156,8 @@ class Result:
 
 
 @dataclass
-class DatasetSetup:
-    """One dataset in one process."""
+class Setup:
+    """One dataset in one process and, once they are known, one model's masks."""
 
     store: FrameStore
     root: Path
@@ -169,6 +170,15 @@ class DatasetSetup:
     """Whether a benchmark's submission is written. Without it, only public masks count."""
     only: frozenset[str] | None = field(default=None, kw_only=True)
     """The videos that are scored; None: all."""
+    masks: MaskSource = NO_MASKS
+    finished: FinishedParts = field(default_factory=FinishedParts)
+    """The scored videos and batches."""
+    code: str = ""
+    """Digests the code that scores."""
+    job: Job | None = None
+    """What has predicted the masks; None if they are given."""
+    streams: dict[Sample, SampleMasks | None] = field(default_factory=dict)
+    """Of the samples that pictures show: see `predict_streams`."""
 
     @property
     def name(self) -> str:
@@ -184,26 +194,6 @@ class DatasetSetup:
         """Read the dataset's sentences with their short texts."""
         table = read_expressions(self.root / "short_text" / f"{self.name}.csv")
         return table if self.only is None else table[table["video"].isin(self.only)]
-
-    def with_masks(self, masks: MaskSource, **others: Any) -> ModelSetup:
-        """Return the setup that scores masks on this dataset."""
-        values = {one.name: getattr(self, one.name) for one in fields(DatasetSetup)}
-        return ModelSetup(**values, masks=masks, **others)
-
-
-@dataclass
-class ModelSetup(DatasetSetup):
-    """One model's masks on one dataset in one process."""
-
-    masks: MaskSource
-    finished: FinishedParts = field(default_factory=FinishedParts)
-    """The scored videos and batches."""
-    code: str = ""
-    """Digests the code that scores."""
-    job: Job | None = None
-    """What has predicted the masks; None if they are given."""
-    streams: dict[Sample, SampleMasks | None] = field(default_factory=dict)
-    """Of the samples that pictures show: see `predict_streams`."""
 
     def identity(self, video: str) -> str:
         """Digest what decides a video's scores, besides its sentences and the model's folder."""

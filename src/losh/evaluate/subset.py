@@ -8,11 +8,11 @@ from losh.data.datasets.sources import MISSING
 from losh.data.sample_digest import LEFT_OUT, left_out
 from losh.evaluate.main_scores import SUBMISSION, SUBSET, main_scores
 from losh.evaluate.mask_files import SUBMISSION_ZIP
-from losh.evaluate.setup import DatasetSetup, Result
+from losh.evaluate.setup import Result, Setup
 from losh.evaluate.videos import SERVER_SPLITS
 
 
-def subset_marks(setup: DatasetSetup, result: Result) -> dict[str, str]:
+def subset_marks(setup: Setup, result: Result) -> dict[str, str]:
     """Say what was not scored, trained on or submitted: missing and skipped videos."""
     name, marks = setup.name, _submission_mark(setup, result)
     if marks and all(row.overlap is None for row in result.rows):
@@ -26,7 +26,7 @@ def subset_marks(setup: DatasetSetup, result: Result) -> dict[str, str]:
     return marks | ({SUBSET: ", ".join(parts)} if parts else {})
 
 
-def _submission_mark(setup: DatasetSetup, result: Result) -> dict[str, str]:
+def _submission_mark(setup: Setup, result: Result) -> dict[str, str]:
     if not (setup.out / SUBMISSION_ZIP).is_file():
         return {}
     name, table = setup.name, setup.expressions()

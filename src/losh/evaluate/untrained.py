@@ -8,7 +8,7 @@ from pathlib import Path
 from statistics import fmean
 
 from losh.core.media.masks import Rle
-from losh.evaluate.setup import DatasetSetup, ExpressionRow, Result
+from losh.evaluate.setup import ExpressionRow, Result, Setup
 
 
 class Untrained:
@@ -41,7 +41,7 @@ class Untrained:
 
 
 @contextmanager
-def without_outputs(data: DatasetSetup) -> Iterator[DatasetSetup]:
+def without_outputs(data: Setup) -> Iterator[Setup]:
     """Yield a setup for scores alone; what a protocol writes is dropped."""
     params = data.params.model_copy(update={"trivial": False, "pictures": 0, "write_masks": False})
     with tempfile.TemporaryDirectory(dir=data.out, prefix=".") as folder:

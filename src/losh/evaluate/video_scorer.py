@@ -31,7 +31,7 @@ from losh.evaluate.mask_files import MaskNames, label_png, mask_png
 from losh.evaluate.mask_metrics import MASK_METRICS, mean_metrics, measure_mask
 from losh.evaluate.oracles import trivial_objects
 from losh.evaluate.outcomes import outcome, outline_ious
-from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, ShownMask
+from losh.evaluate.setup import ExpressionRow, Result, Setup, ShownMask
 from losh.inference.finished_parts import Part
 from losh.inference.masks import FrameMask, by_video
 
@@ -105,7 +105,7 @@ class VideoScores:
 class VideoScorer:
     """Scores expressions over whole videos by J and F, with what a protocol adds to them."""
 
-    setup: ModelSetup
+    setup: Setup
     submission: zipfile.ZipFile | None = None
     """Gets the masks of every frame for the expressions that are `submitted`."""
     label_maps: bool = False

@@ -21,7 +21,7 @@ from losh.evaluate.instances import object_scores, plural_sentences
 from losh.evaluate.main_scores import ASSUMED, NO_OBJECT
 from losh.evaluate.mask_files import SUBMISSION_ZIP, merge_submissions
 from losh.evaluate.oracles import OUTCOMES, expected_scores
-from losh.evaluate.setup import ExpressionRow, ModelSetup, Result
+from losh.evaluate.setup import ExpressionRow, Result, Setup
 from losh.evaluate.video_scorer import VideoScorer
 
 IN_TIME = ("t_iou", "v_iou")
@@ -30,7 +30,7 @@ SERVER_SPLITS = {"youtube_vos": None, "mevis": "valid"}
 """Protocol -> the one split that its server scores; None: all."""
 
 
-def score_youtube_vos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
+def score_youtube_vos(setup: Setup, expressions: pd.DataFrame) -> Result:
     """Write the submission zip, and score locally every expression whose masks are public.
 
     No zip is written where nothing is for the server (MeViS without the split valid).
@@ -78,7 +78,7 @@ def presence_accuracy(rows: list[ExpressionRow]) -> dict[str, float]:
     return {"n_acc": 1 - sum(absent) / len(absent), "t_acc": sum(present) / len(present)}
 
 
-def score_davis(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
+def score_davis(setup: Setup, expressions: pd.DataFrame) -> Result:
     """Score the expression sets: two annotators x (first frame, full video).
 
     `davis_unsupervised` is as papers print it: the mean over the objects of all videos under the
@@ -106,7 +106,7 @@ def score_davis(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
     return result
 
 
-def _object_marks(setup: ModelSetup, rows: list[ExpressionRow]) -> dict[str, str]:
+def _object_marks(setup: Setup, rows: list[ExpressionRow]) -> dict[str, str]:
     """Say where DAVIS's sentences may have met other objects than their own."""
     videos, marks = setup.store.videos, {}
     if not all(videos[row.video].get("benchmark_masks") for row in rows):
@@ -135,7 +135,7 @@ def _by_kind(rows: list[ExpressionRow]) -> dict[str, Any]:
     return {"kinds": kinds} if any(row.kind for row in rows) else {}
 
 
-def score_own_videos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
+def score_own_videos(setup: Setup, expressions: pd.DataFrame) -> Result:
     """Score a user's own videos in the frames that have masks.
 
     J and F are means over expressions; the IoUs and precisions of A2D-Sentences are over all

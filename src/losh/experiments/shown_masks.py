@@ -10,7 +10,7 @@ from losh.data.clips.samples import build_samples
 from losh.evaluate.mask_files import MaskFiles, MaskNames
 from losh.evaluate.masks import MaskSource
 from losh.evaluate.protocols import protocol_of
-from losh.evaluate.setup import DatasetSetup
+from losh.evaluate.setup import Setup
 from losh.experiments.side_by_side import Masks, Shown
 from losh.inference.masks import by_video, name_of
 from losh.inference.segmenter import SampleSet, frame_of
@@ -25,12 +25,12 @@ def written_masks(files: MaskFiles, store: FrameStore) -> Masks:
     ]
 
 
-def scored_masks(source: MaskSource, data: DatasetSetup) -> Masks:
+def scored_masks(source: MaskSource, data: Setup) -> Masks:
     """Return a model's kept masks, or given ones, as scoring reads them."""
     return partial(_read, source, data)
 
 
-def _read(source: MaskSource, data: DatasetSetup, shown: Shown) -> list[np.ndarray]:
+def _read(source: MaskSource, data: Setup, shown: Shown) -> list[np.ndarray]:
     row, name, table = shown.row, name_of(shown.row), data.expressions()
     is_scored = table["split"].eq(row.split) if row.split else table["split"].ne("train")
     table = table[is_scored & table["video"].eq(row.video) & table["instance"].ne("")]

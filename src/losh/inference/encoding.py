@@ -6,11 +6,11 @@ import numpy as np
 
 from losh.core.media.masks import Rle, area, encode_mask
 from losh.core.media.packed_masks import Masks, PackedMasks, encode_masks
-from losh.core.media.patches import encode_labels
+from losh.core.media.patches import encode_labels, label_map
 from losh.core.media.videos import Size, StoredVideo
 from losh.core.runtime.threads import WorkBehind
 from losh.inference.interface import CandidateObject, TrackedObject, Tracker, refusal_of
-from losh.inference.masks import FrameMask, SampleMasks, VideoMasks, label_map
+from losh.inference.masks import FrameMask, SampleMasks, VideoMasks
 from losh.inference.segmenter import SamplePrediction
 
 

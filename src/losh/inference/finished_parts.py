@@ -2,8 +2,7 @@
 
 import os
 import zipfile
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
@@ -12,22 +11,15 @@ from typing import Any
 from pydantic import TypeAdapter
 
 from losh.core.reuse.items import read_item, row_of, write_item
-from losh.core.reuse.store import shared_items
-from losh.core.runtime.files import add_to_zip, atomic_write, resolve_in_repo
+from losh.core.runtime.files import add_to_zip, atomic_write
 from losh.core.runtime.hashes import fingerprint
-from losh.core.runtime.locks import keep_newest, prune
-from losh.core.runtime.ranks import Rank, require_shared_folder
 from losh.errors import UserError
 
-KEPT, KEPT_BYTES = 100, 2e9
-"""Of the other evaluations, so many of the newest stay, as far as they fit into so many bytes. The
-first `ALWAYS_KEPT` stay at any size, since they may have been stopped."""
-ALWAYS_KEPT = 7
 _OUTPUTS = """
     expressions.csv intervals.json masks.zip submission.zip subjects.json subjects cases pictures
 """
 """All that our code writes into data/evaluate/D, but for hidden files."""
-_ADDED, _LOWERED = "added_file", "lowered"
+ADDED, LOWERED = "added_file", "lowered"
 """Marks of a folder whose parts a clean run might not repeat. It is kept only until a success."""
 _adapter = cache(TypeAdapter[Any])
 
@@ -87,10 +79,10 @@ class FinishedParts:
         if self.folder is None:
             return
         if part.is_lowered:
-            (self.folder / _LOWERED).touch()
-        if self.out and (added := _added_file(self.out)) and not (self.folder / _ADDED).exists():
+            (self.folder / LOWERED).touch()
+        if self.out and (added := _added_file(self.out)) and not (self.folder / ADDED).exists():
             print(f"note: each run computes all videos, since reuse would not write {added} again")
-            (self.folder / _ADDED).write_bytes(os.fsencode(added.name))
+            (self.folder / ADDED).write_bytes(os.fsencode(added.name))
         item = self.item(key)
         if part.masks:
             with atomic_write(item) as file, zipfile.ZipFile(file, "w") as archive:
@@ -109,36 +101,6 @@ def read_masks(item: Path, kind: Any) -> Any:
     if (kept := read_item(item)) is None:
         raise UserError(f"{row_of(item)} was removed or damaged meanwhile", "Run the command again")
     return _adapter(kind).validate_python(kept["values"]["masks"])
-
-
-def scored_folder(scratch: Path, name: str) -> Path:
-    """Return the folder of one model's masks and scores."""
-    return resolve_in_repo(scratch / "evaluate") / "scored" / name
-
-
-@contextmanager
-def finished_parts(
-    scratch: Path, name: str, processes: Rank, out: Path, keeps: bool
-) -> Iterator[FinishedParts]:
-    """Open a model's folder. Another evaluation of the same model waits meanwhile.
-
-    Args:
-        name: of the folder; that of the main process counts.
-        keeps: the folder stays after a success too.
-    """
-    folder = scored_folder(scratch, processes.gather(name)[0])
-    added, lowered = folder / _ADDED, folder / _LOWERED
-    with shared_items(folder) if processes.is_main else nullcontext():
-        if processes.is_main:
-            keep_newest({*folder.parent.glob("*/")} - {folder}, ALWAYS_KEPT, KEPT, KEPT_BYTES)
-            # DVC deletes the output of a stopped stage.
-            if added.exists() and not (out / os.fsdecode(added.read_bytes())).exists():
-                prune(folder, keep=set())
-        processes.wait()
-        require_shared_folder(folder, processes)
-        yield FinishedParts(folder, out)
-        if processes.is_main and (not keeps or added.exists() or lowered.exists()):
-            keep_newest([folder], 0)
 
 
 def _added_file(out: Path) -> Path | None:

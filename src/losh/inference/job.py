@@ -6,7 +6,7 @@ enters. Each video's data name its files there, so an edit of one video leaves t
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from functools import cache, cached_property
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -15,7 +15,7 @@ from losh.core.params import EvaluateParams, ZeroShotParams
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.reuse.cache_key import CacheKey, StartingCode, cache_key
 from losh.core.reuse.code import TOOL, prediction_code
-from losh.core.runtime.files import exists, is_file, quoted, read_json, resolve_in_repo
+from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.gpus import nvidia_driver
 from losh.core.runtime.hashes import content_digest, fingerprint
 from losh.core.runtime.hub import PREFIX, model_identity, snapshot
@@ -24,8 +24,8 @@ from losh.core.runtime.machine import asked_device, pick_device
 from losh.errors import UserError
 from losh.inference.options import Options
 from losh.inference.segmenter import Segmenter
-from losh.migrations.model_headers import translate_config
 from losh.model_kinds import kind_of
+from losh.networks.losh.found_file import ModelFile
 from losh.networks.losh.header import (
     CHOOSES_FOR,
     FALLBACK,
@@ -42,33 +42,6 @@ OF_SCORES = {"trivial", "pictures", "write_masks"}
 """Keys of the section evaluate that change what is kept of a video's scores, and no mask."""
 OF_NEITHER = {"on_error", "untrained", "epoch", "published_map", "published_j_and_f"}
 """The model's own digest stands for `epoch`. `cache_key` knows if new code reads the first two."""
-_OF_OTHERS = ("skipped", "clamped", "missing_videos", "protocols", "sentences", "sentences_sha256")
-"""Keys of an index that decide no video. A sentence's features follow from it and the recipe."""
-
-
-@dataclass(frozen=True)
-class ModelFile:
-    """A model file as it was found, or the name of a zero-shot model."""
-
-    path: Path
-    config: dict[str, Any]
-    digest: str
-
-    @classmethod
-    def of(cls, path: Path) -> ModelFile:
-        """Read a file's configuration and digest; a name or a missing file has neither.
-
-        Raises:
-            UserError: it is no model file.
-        """
-        if str(path) in MODELS or not is_file(path):
-            return cls(path, {}, str(path))
-        digest = content_digest(path)
-        if not (config := config_of(path)):
-            from losh.networks.losh.checkpoint import read_model_file  # slow, and says the cause
-
-            config = read_model_file(path, weights=False)[0]
-        return cls(path, translate_config(config), digest)
 
 
 @dataclass(frozen=True)
@@ -204,38 +177,3 @@ def _version_of(name: str) -> str:
         return model_identity(name)
     is_fixed = "@" in name or name in ("embedded", "rules")
     return name if is_fixed else (snapshot(name) or Path(name)).name
-
-
-class StageOutputs:
-    """A dataset's cached features and stored candidates, by video.
-
-    Attributes:
-        are_exact: whether a model that runs without them gives the same masks.
-    """
-
-    def __init__(self, root: Path, name: str) -> None:
-        index, again = root / "features" / name / "index.json", "dvc repro compute_features"
-        self._features = read_json(index, again) if exists(index) else {}
-        self._candidates = root / "candidates" / name
-        self.are_exact = "precision" not in self._features.get("recipes", {})
-        self.digest = cache(self._digest)
-
-    def _file(self, video: str) -> Path:
-        return self._candidates / f"{quoted(video)}.json.gz"
-
-    def has(self, video: str) -> bool:
-        """Whether a video has features of its frames, or candidates."""
-        return video in self._features.get("videos", ()) or is_file(self._file(video))
-
-    def _digest(self, video: str) -> str:
-        """Return an empty text if the stages have computed nothing for it."""
-        if not (self._features.get("recipes") or self.has(video)):
-            return ""
-        found = content_digest(self._candidates / "index.json"), content_digest(self._file(video))
-        return fingerprint(of_video(self._features, ("videos", "scales"), video), found)
-
-
-def of_video(index: dict[str, Any], tables: tuple[str, ...], video: str) -> dict[str, Any]:
-    """Return an index whose tables lack the rows of other videos."""
-    kept = {key: x for key, x in index.items() if key not in _OF_OTHERS}
-    return {key: x.get(video) if key in tables else x for key, x in kept.items()}

@@ -104,20 +104,6 @@ def name_of(asked: Any) -> str:
     return f"{asked.video}/{asked.expression_set}/{asked.expression_id}/{frame}"
 
 
-def label_map(probabilities: Any) -> Any:
-    """Put all objects into one label map; of an array, or of a tensor on its device.
-
-    As published, probabilities under 0.5 are no object's, and each pixel takes the largest.
-
-    Args:
-        probabilities: float `[P, ..., H, W]`, of P objects, in the order of their labels.
-
-    Returns:
-        int64 `[..., H, W]`: 0 background, p + 1 for object p; of equal ones the first object's.
-    """
-    return (probabilities.argmax(0) + 1) * (probabilities >= 0.5).any(0)
-
-
 def by_video(store: FrameStore, expressions: "pd.DataFrame") -> list[tuple[str, str, list[Any]]]:
     """Return the rows that are predicted together, each group after its set and video."""
     # A user's sets only group the scores. A model may weigh a video's sentences together.

@@ -13,11 +13,10 @@ from losh.core.media.resized_frames import LoadedVideo
 from losh.core.media.videos import StoredVideo
 from losh.data.clips.batches import Batch
 from losh.data.clips.samples import Sample
-from losh.inference.memory_tracker import MemoryTracker
 from losh.inference.predictor import Prediction, Predictor, Rule
 from losh.inference.segmenter import Predictions, SamplePrediction, SampleSet, Segmenter
 from losh.inference.tracker import WholeVideoTracker
-from losh.networks.losh.header import CHOOSES_FOR, TEXT_CONFIG
+from losh.networks.losh.found_file import describe_training
 from losh.networks.pretrained.frozen.store import FeatureStore
 
 JOINT: Rule = "mean"
@@ -44,7 +43,7 @@ class NetworkSegmenter(Segmenter):
         own = predictor.model.base.chunk
         chunk, self._remembers = own or chunk, (own or 1) > 1
         super().__init__(
-            (MemoryTracker if own else WholeVideoTracker)(predictor, protocol, chunk, features),
+            WholeVideoTracker(predictor, protocol, chunk, features),
             describe_training(config) if config else "",
             predictor.model.reads_short(predictor.rule),
         )
@@ -91,9 +90,8 @@ class NetworkSegmenter(Segmenter):
             target = batch.sizes(clip, wanted.size(sample)), self.protocol
             yield self.predictor.cut([x[0] for x in one.logits], *target)
             if len(one.logits) > 1:
-                yield self.predictor.cut(
-                    [torch.stack([x[0, one.best] for x in one.logits])], *target
-                )
+                best = torch.stack([x[0, one.best] for x in one.logits])
+                yield self.predictor.cut([best], *target)
 
     def _predictor_for(self, wanted: SampleSet) -> Predictor:
         """Keep the videos of a user's folder apart, since the user edits them one by one."""
@@ -121,28 +119,3 @@ class NetworkSegmenter(Segmenter):
     def is_cut(self, sentence: str) -> bool:
         """Return True if the text encoder reads only the beginning of the sentence."""
         return self.predictor.model.text_encoder.cuts(sentence)
-
-
-def describe_training(config: dict[str, Any]) -> str:
-    """Return one line about what the weights were trained on, from a model file's configuration.
-
-    Older files and released checkpoints do not name their datasets. Among these, the embedded text
-    encoder implies MovingShapes.
-    """
-    model = config["model"]
-    kinds = config.get("datasets") or {}
-    if {*kinds.values()} == {"moving_shapes"} or (
-        not kinds and model["text_encoder"] == "embedded"
-    ):
-        return (
-            "trained on MovingShapes, generated clips of coloured moving shapes: it knows no "
-            "people, animals or everyday objects, and on real video it guesses"
-        )
-    if CHOOSES_FOR in config:
-        return f"chooses the object for {config[CHOOSES_FOR]}; trained on {', '.join(kinds)}"
-    size = f"{config['window']} frames of {config['short_side']} px"
-    parts = f"{model['base']}, {model['backbone']['name']}, {model['text_encoder'].split('@')[0]}"
-    if config.get(TEXT_CONFIG, {}) is None:  # the base has its own encoders
-        parts = model["base"]
-    data = f"trained on {', '.join(kinds)}" if kinds else "the file does not name its training data"
-    return f"{parts}, windows of {size}; {data}"

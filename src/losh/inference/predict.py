@@ -5,8 +5,9 @@ No true mask is read here but for its size, and no model is loaded while all mas
 
 from contextlib import closing, suppress
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from itertools import groupby
+from pathlib import Path
 from typing import Any
 
 import pandas as pd
@@ -18,10 +19,11 @@ from losh.core.runtime.progress import Progress
 from losh.core.runtime.ranks import Rank
 from losh.core.runtime.threads import WorkBehind
 from losh.data.clips.samples import Sample, build_samples
+from losh.data.stage_outputs import StageOutputs
 from losh.errors import NotFinite, UserError
 from losh.inference.encoding import sample_masks, track_video
 from losh.inference.finished_parts import FinishedParts, Part, read_masks
-from losh.inference.job import Job, StageOutputs
+from losh.inference.job import Job
 from losh.inference.masks import (
     Cost,
     Form,
@@ -53,40 +55,23 @@ def predict(
         UserError: the model cannot be run, or is of windows of another length; or, unless
             on_error is `skip`, frames cannot be read.
     """
-    step = _Step(job, kept, process)
-    if form != "samples":
-        return step.videos(expressions, label_maps=form == "label_maps")
-    if job.has_network and job.store.index["protocol"] == "a2d":
-        require_window(job.model.config, job.store.index["window"])
-    samples = build_samples(job.store, expressions, train=False)[0]
-    skipped = list[str]() if step.skips else None
-    return step.samples(SampleSet(samples, job.store, job.root, process.share, skipped))
+    step = Step(job, kept, process)
+    if form == "samples":
+        return step.samples(step.sample_set(expressions))
+    return step.videos(expressions, label_maps=form == "label_maps")
 
 
-def predict_streams(job: Job, sample: Sample, kept: FinishedParts) -> SampleMasks | None:
-    """Return a sample's masks with the stream that the rule leaves unused, if there is one."""
-    has_two = job.has_network and job.model.config["model"].get("short_stream", True)
-    if not has_two or job.params.rule != "long":
-        return None
-    step, wanted = _Step(job, kept, Rank()), SampleSet([sample], job.store, job.root)
-    key = "both streams", step.question(wanted, sample)
-    if not step.find(key, [sample]):
-        both = job.segmenter.with_both_streams()
-        found = [sample_masks(x) for _, x in both.annotated_frames(wanted)] if both else []
-        step.keep(Predicted(), key, [sample], found, Cost())
-    return next(iter(read_masks(kept.item(key), list[SampleMasks])), None)
-
-
-class _Step:
+class Step:
     """Finds kept masks, and runs the model for the others."""
 
     def __init__(self, job: Job, kept: FinishedParts, process: Rank) -> None:
         self.job, self.store, self.kept, self.process = job, job.store, kept, process
         self.skips = job.params.on_error == "skip"
         self.outputs = StageOutputs(job.root, job.store.root.name)
+        self.question = cache(self._question)
 
-    def videos(self, expressions: pd.DataFrame, label_maps: bool) -> Predicted:
-        """Predict whole videos. Where few frames are stored, a network reads each one's window."""
+    def find_videos(self, expressions: pd.DataFrame, label_maps: bool) -> tuple[Predicted, list]:
+        """Return the kept masks of whole videos, and each other video with its rows and key."""
         found, missing = Predicted(), list[tuple[str, list[Any], Any]]()
         for _, video, rows in by_video(self.store, expressions)[self.process.share]:
             key = None
@@ -96,17 +81,19 @@ class _Step:
                 found.parts.append(part)
             else:
                 missing.append((video, rows, key))
+        return found, missing
+
+    def videos(self, expressions: pd.DataFrame, label_maps: bool) -> Predicted:
+        """Predict whole videos. Where few frames are stored, a network reads each one's window."""
+        found, missing = self.find_videos(expressions, label_maps)
         if not missing:
             return found
         model = self.job.segmenter  # a fault of the model skips no video
         videos = (StoredVideo(self.store, video) for video, *_ in missing)
         if model.threads and not self._reads_windows:
             videos = read_ahead(map(model.load, videos), 1)
-        with (
-            self._progress("video", len(missing)) as bar,
-            self._behind() as behind,
-            closing(videos),
-        ):
+        bar = self._progress("video", len(missing))
+        with bar, self._behind() as behind, closing(videos):
             for stored, (video, rows, key) in zip(videos, missing, strict=True):
                 try:
                     key = key or self._asked(video, rows, label_maps)
@@ -173,16 +160,20 @@ class _Step:
             masks.cost = one.cost
         return masks
 
+    def sample_set(self, expressions: pd.DataFrame) -> SampleSet:
+        """Return the annotated frames of some expressions; refuse a model of other windows."""
+        if self._reads_windows:
+            require_window(self.job.model.config, self.store.index["window"])
+        samples = build_samples(self.store, expressions, train=False)[0]
+        skipped = list[str]() if self.skips else None
+        return SampleSet(samples, self.store, self.job.root, self.process.share, skipped)
+
     def samples(self, wanted: SampleSet, shows_progress: bool = True) -> Predicted:
         """Predict annotated frames. Batches stay whole, since a clip's padding depends on them."""
-        questions = {sample: self.question(wanted, sample) for sample in wanted.samples}
-        batches, found = self._batches(wanted, questions), Predicted()
-
-        def key(batch: list[Sample]) -> Any:
-            return wanted.texts_digest, [questions[one] for one in batch]
-
-        parts = [self.find(key(batch), batch) for batch in batches]
-        found.parts += filter(None, parts)
+        if (batches := self.find_batches(wanted)) is None:
+            batches = self._new_batches(wanted)
+        parts = [self.find(self.key(wanted, batch), batch) for batch in batches]
+        found = Predicted([*filter(None, parts)])
         count = sum(len(batch) for batch, part in zip(batches, parts, strict=True) if not part)
         first, step = wanted.share.start or 0, wanted.share.step or 1
         batch_of = {sample: batch for batch in batches for sample in batch}
@@ -190,7 +181,7 @@ class _Step:
 
         def keep(batch: list[Sample], cost: Cost) -> None:
             masks = [replace(waiting.pop(one), cost=cost) for one in batch]
-            self.keep(found, key(batch), batch, masks, cost)
+            self.keep(found, self.key(wanted, batch), batch, masks, cost)
             bar.update(len(batch))
 
         def encode(sample: Sample, one: SamplePrediction, cost: Cost) -> None:
@@ -213,25 +204,32 @@ class _Step:
                 found.failures[name_of(sample)] = lines[0]
         return found
 
-    def question(self, wanted: SampleSet, sample: Sample) -> list[Any]:
+    def _question(self, sample: Sample) -> list[Any]:
         """Return all of a sample that a model sees."""
         video, size = sample.video, None
         with suppress(UserError):  # the prediction stops at it, or skips it
-            size = wanted.size(sample)
+            size = self.store.annotation(video, frame_of(sample)).size
         frames = video, self.store.frames_digest(video), sample.window, sample.annotated
         return [frames, size, sample.long, sample.short]
 
-    def _batches(self, wanted: SampleSet, questions: dict[Sample, Any]) -> list[list[Sample]]:
-        """Return this process's batches. They are kept too, since only the model can tell them."""
-        asked = [(sample.expression_id, one) for sample, one in questions.items()]
-        item = row_of(self.kept.item(("batches", asked)))
-        if (numbers := read_item(item)) is None:
-            number = {sample: i for i, sample in enumerate(wanted.samples)}
-            batches = (
-                self.job.segmenter.batches(replace(wanted, share=slice(None))) if asked else []
-            )
-            numbers = write_item(item, [[number[one] for one in batch] for batch in batches])
-        return [[wanted.samples[i] for i in batch] for batch in numbers[wanted.share]]
+    def key(self, wanted: SampleSet, batch: list[Sample]) -> Any:
+        """Return what a batch's masks are kept under."""
+        return wanted.texts_digest, [*map(self.question, batch)]
+
+    def find_batches(self, wanted: SampleSet) -> list[list[Sample]] | None:
+        """Return this process's batches if they are kept. Only the model can tell them anew."""
+        numbers = read_item(self._item_of_batches(wanted)) if wanted.samples else []
+        return numbers and [[wanted.samples[i] for i in batch] for batch in numbers[wanted.share]]
+
+    def _new_batches(self, wanted: SampleSet) -> list[list[Sample]]:
+        number = {sample: i for i, sample in enumerate(wanted.samples)}
+        batches = self.job.segmenter.batches(replace(wanted, share=slice(None)))
+        write_item(self._item_of_batches(wanted), [[*map(number.get, x)] for x in batches])
+        return batches[wanted.share]
+
+    def _item_of_batches(self, wanted: SampleSet) -> Path:
+        asked = [(one.expression_id, self.question(one)) for one in dict.fromkeys(wanted.samples)]
+        return row_of(self.kept.item(("batches", asked)))
 
     def find(self, key: Any, asked: list[Any]) -> KeptPart | None:
         """Return kept masks. Without features or candidates, those made from exact ones will do."""
@@ -254,8 +252,6 @@ class _Step:
         return KeptPart(self.kept.item(key).name, [*map(name_of, asked)], sorted({*made_from}))
 
     def _progress(self, unit: str, total: int) -> Progress:
-        title, is_hidden = (
-            f"predict {self.store.index['name']}",
-            not (total and self.process.is_main),
-        )
+        title = f"predict {self.store.index['name']}"
+        is_hidden = not (total and self.process.is_main)
         return Progress(desc=title, total=total, unit=unit, disable=is_hidden)

@@ -9,9 +9,9 @@ import torch
 from torch import Tensor
 
 from losh.core.media.packed_masks import PackedMasks, pack
+from losh.core.media.patches import label_map
 from losh.core.media.videos import Size
 from losh.inference.interface import ChunkPlace
-from losh.inference.masks import label_map
 from losh.inference.predictor import Prediction, Predictor
 from losh.networks.losh.structures import FrameSizes
 

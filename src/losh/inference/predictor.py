@@ -23,8 +23,8 @@ from losh.data.clips.dataset import ClipDataset, LoadedClip, readable
 from losh.data.clips.samples import Sample, group_samples
 from losh.errors import UserError, is_out_of_memory
 from losh.inference.cached_features import open_features
-from losh.inference.finite import extremes, require_finite
 from losh.inference.text_cache import TextCache
+from losh.networks.finite import extremes, require_finite
 from losh.networks.losh.contract import MaskRule
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import (

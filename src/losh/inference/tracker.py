@@ -1,12 +1,12 @@
 """The tracker: one object per sentence through a whole video, in memory that does not grow.
 
-`WholeVideoTracker` implements `interface.Tracker` for LoSh's networks. Those that carry a state
-from chunk to chunk have a subclass, `MemoryTracker`.
+`WholeVideoTracker` implements `interface.Tracker` for LoSh's networks.
 """
 
+import sys
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
 from itertools import accumulate, chain, islice
 from typing import Self, cast
@@ -14,6 +14,7 @@ from typing import Self, cast
 import numpy as np
 import torch
 from torch import Tensor
+from tqdm import tqdm
 
 from losh.core.media.resized_frames import resized_frames
 from losh.core.media.videos import Picture, Size, StoredVideo, Video
@@ -32,10 +33,15 @@ AHEAD = 8
 """Frames that are decoded while a CPU works; for a GPU, a chunk."""
 _PIXEL_BYTES = 2
 """A stream's intermediate results for one pixel of the input, per channel of `d_model`; roughly."""
+_LONG = 60.0
+"""Seconds of a video from which a user on a CPU is told of them."""
 Pair = tuple[str, str]
 """A long and a short expression."""
-Choose = Callable[[Pair, Tensor], int]
-"""Picks a sentence's query by its scores in a chunk, [K, N] on the host."""
+Queries = dict[Pair, int] | Callable[[Pair, Tensor], int]
+"""Each sentence's query, or what picks it by its scores in a chunk, [K, N] on the host."""
+Pasts = dict[Pair, Past]
+"""The memory of each batch of sentences, under its first one."""
+Encoded = tuple[Clips, VideoFeats]
 
 
 @dataclass(frozen=True)
@@ -45,7 +51,8 @@ class WholeVideoTracker:
     A video that does not fit into one chunk is read twice. The first pass gives the scores of all
     queries, and keeps the masks of the best one so far. The second predicts only the chunks in
     which that was not the chosen query.
-    A base without `stable_queries` chooses in each chunk, in one pass.
+    A base without `stable_queries` chooses in each chunk, in one pass. So does one with a
+    memory; other chunks than its own would give other masks, so it never gets shorter ones.
     """
 
     predictor: Predictor
@@ -55,6 +62,8 @@ class WholeVideoTracker:
     """Frames at once; None: the whole video, as published."""
     features: FeatureStore | None = None
     """Holds the frozen encoders' features of a stored dataset's videos, with all their frames."""
+    told: list[float] = field(default_factory=list, compare=False, kw_only=True)
+    """The seconds of the note on a CPU's time, once it is printed."""
 
     def cache_of(self, video: Video) -> FeatureStore | None:
         """Return `features`, if they hold this video as it is read."""
@@ -67,7 +76,7 @@ class WholeVideoTracker:
 
     def halved(self, frames: int) -> tuple[Self, int] | None:
         """See ChunkedTracker."""
-        longest = max(map(len, chunks(frames, self.chunk or frames)))
+        longest = 1 if self.predictor.model.base.chunk else max(self._lengths(frames))
         half = (longest + 1) // 2
         return (replace(self, chunk=half), half) if longest > 1 else None
 
@@ -75,12 +84,17 @@ class WholeVideoTracker:
         self, video: Video[F], sentences: Sequence[Pair]
     ) -> Generator[tuple[F, Sequence[TrackedObject]]]:
         """See Tracker. The visual encoder runs once per chunk and pass, for all sentences."""
-        predictor, base, lengths = self.predictor, self.predictor.model.base, self._lengths(video)
+        predictor, base, lengths = (
+            self.predictor,
+            self.predictor.model.base,
+            self._lengths(video.count),
+        )
         pairs = list(dict.fromkeys((long, short) for long, short in sentences))
         queries = dict.fromkeys(pairs, 0) if base.chunk else {}
         padded: Size | None = None
         inside, compute = predictor.input_size.size_of(*video.size), predictor.compute
-        pasts = dict[Pair, Past]() if base.chunk else None
+        pasts = Pasts() if base.chunk else None
+        self._tell_time(video.count, len(pairs), inside)
         with compute.switches():
             texts = predictor.texts.of_video(chain(*pairs))
         tracker = replace(self, predictor=replace(predictor, texts=texts))
@@ -92,14 +106,31 @@ class WholeVideoTracker:
                 known = ((x, kept.get((number, x, queries.get(x)), compute.device)) for x in pairs)
                 found = {pair: (one, queries[pair]) for pair, one in known if one}
                 if missing := [pair for pair in pairs if pair not in found]:
-                    found |= tracker.predict(*encoded(), missing, queries, pasts)
-                del encoded  # the features are not needed beside the masks
+                    found |= tracker.predict(encoded(), missing, queries, pasts)
                 ordered = [found[long, short] for long, short in sentences]
                 objects = objects_of(ordered, predictor, self.protocol, padded, inside)
                 yield from zip(frames, objects or [[] for _ in frames], strict=True)
 
-    def _lengths(self, video: Video) -> list[int]:
-        return [len(piece) for piece in chunks(video.count, self.chunk or video.count)]
+    @property
+    def _streams(self) -> int:
+        return 1 + self.predictor.model.reads_short(self.predictor.rule)
+
+    def _lengths(self, frames: int) -> list[int]:
+        if own := self.predictor.model.base.chunk:
+            return [min(own, frames - first) for first in range(0, frames, own)]
+        return [len(piece) for piece in chunks(frames, self.chunk or frames)]
+
+    def _tell_time(self, frames: int, sentences: int, size: Size) -> None:
+        each = self.predictor.model.base.cpu_seconds(size) * self._streams
+        total = each * frames * sentences
+        if self.predictor.texts.device.type == "cpu" and total >= _LONG and not self.told:
+            self.told.append(total)
+            tqdm.write(
+                f"note: on one CPU core this model takes about {each:.2g} s per frame and "
+                f"sentence, so {total / 60:.0f} min for {frames} frames and {sentences} "
+                "sentence(s)",
+                sys.stderr,
+            )
 
     def _choose(
         self, video: Video, lengths: list[int], pairs: list[Pair], kept: KeptPredictions
@@ -118,37 +149,29 @@ class WholeVideoTracker:
         bar = Progress(parts, "find objects", len(lengths), unit="chunk", leave=False)
         for number, (_, encoded) in enumerate(bar):
             padded = size_of(encoded()[0].frames.shape[-2:])
-            for pair, (found, query) in self.predict(*encoded(), pairs, best_so_far).items():
+            for pair, (found, query) in self.predict(encoded(), pairs, best_so_far).items():
                 scores[pair].append(found.scores)
                 kept.add((number, pair, query), found)
         return {pair: best_query(torch.cat(some)) for pair, some in scores.items()}, padded
 
     def predict(
-        self,
-        clips: Clips,
-        features: VideoFeats,
-        pairs: Sequence[Pair],
-        queries: dict[Pair, int] | Choose,
-        pasts: dict[Pair, Past] | None = None,
+        self, chunk: Encoded, pairs: Sequence[Pair], queries: Queries, pasts: Pasts | None = None
     ) -> dict[Pair, tuple[Prediction, int]]:
         """Return each sentence's prediction for one query of a chunk, and that query.
 
-        The sentences run in batches that fit into the budget, or else one by one.
-
-        Args:
-            queries: empty: the best ones of this chunk.
-            pasts: the memory of each batch, under its first sentence; it is added to.
+        The sentences run in batches that fit into the budget, or else one by one. Without
+        `queries`, each gets its best one of this chunk.
         """
         model, found = self.predictor.model, dict[Pair, tuple[Prediction, int]]()
         # A base with a memory must get the same batches in a video's last, shorter chunk.
-        pixels = (model.base.chunk or clips.pad.shape[1]) * clips.pad[0, 0].numel()
-        each = _PIXEL_BYTES * model.base.d_model * pixels
-        fitting = self.predictor.compute.budget // (each << model.reads_short(self.predictor.rule))
+        pixels = (model.base.chunk or chunk[0].pad.shape[1]) * chunk[0].pad[0, 0].numel()
+        each = _PIXEL_BYTES * model.base.d_model * pixels * self._streams
+        fitting = self.predictor.compute.budget // each
         size = max(1, fitting) if model.base.batches_sentences else 1
         while batch := [pair for pair in pairs if pair not in found][:size]:
             past = None if pasts is None else pasts.setdefault(batch[0], Past({}, {}))
             try:
-                found |= self._batch(clips, features, batch, queries, past)
+                found |= self._batch(chunk, batch, queries, past)
             except (RuntimeError, MemoryError) as error:
                 if len(batch) == 1 or past or not is_out_of_memory(error):
                     raise
@@ -156,13 +179,9 @@ class WholeVideoTracker:
         return found
 
     def _batch(
-        self,
-        clips: Clips,
-        features: VideoFeats,
-        pairs: list[Pair],
-        queries: dict[Pair, int] | Choose,
-        past: Past | None,
+        self, chunk: Encoded, pairs: list[Pair], queries: Queries, past: Past | None
     ) -> dict[Pair, tuple[Prediction, int]]:
+        clips, features = chunk
         if len(pairs) > 1:
             clips = replace(clips, rows=clips.annotated.new_zeros(len(pairs)))
         long, short = ([pair[stream] for pair in pairs] for stream in (0, 1))
@@ -177,10 +196,10 @@ class WholeVideoTracker:
 
     def _chunks[F: Picture](
         self, video: Video[F], lengths: list[int]
-    ) -> Iterator[tuple[list[F], Callable[[], tuple[Clips, VideoFeats]]]]:
+    ) -> Iterator[tuple[list[F], Callable[[], Encoded]]]:
         """Yield each chunk's frames, and a function that makes its input and features once."""
 
-        def encode(images: Sequence[np.ndarray], span: slice) -> tuple[Clips, VideoFeats]:
+        def encode(images: Sequence[np.ndarray], span: slice) -> Encoded:
             store, stored = self.cache_of(video), cast(StoredVideo, video)
             cached = store.window(stored.name, stored.indices[span]) if store else ()
             return self._encode(np.stack(images), cached)
@@ -196,7 +215,7 @@ class WholeVideoTracker:
                 yield list(frames), lru_cache(partial(encode, images, slice(end - length, end)))
 
     @torch.no_grad()
-    def _encode(self, images: np.ndarray, cached: tuple[Tensor, ...]) -> tuple[Clips, VideoFeats]:
+    def _encode(self, images: np.ndarray, cached: tuple[Tensor, ...]) -> Encoded:
         model, device = self.predictor.model, self.predictor.texts.device
         input_format = model.base.padded(model.base.input_format(training=False))
         pixels, pad = pad_frames([torch.from_numpy(images)], device, input_format)

@@ -11,7 +11,8 @@ from fixtures.dataset_fixtures import one_line_error
 from losh.core.reuse import ast_digest, items
 from losh.core.reuse.items import read_item, row_of, write_item
 from losh.core.runtime.distributed import Processes
-from losh.inference.finished_parts import FinishedParts, Part, finished_parts
+from losh.evaluate.scored_folders import finished_parts
+from losh.inference.finished_parts import FinishedParts, Part
 
 PART = Part({"j": [0.25, 1]}, {"a/0.png": b"one", "a/1.png": b"two"})
 

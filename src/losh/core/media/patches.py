@@ -1,6 +1,7 @@
 """Masks within their boxes: the work for an object grows with its size, not with the frame's."""
 
 from dataclasses import dataclass
+from typing import Any
 
 import numpy as np
 from scipy.ndimage import find_objects
@@ -46,6 +47,20 @@ def patches_of(labels: np.ndarray) -> dict[int, Patch]:
         for rank, box in enumerate(find_objects(ranks), 1)
         if box
     }
+
+
+def label_map(probabilities: Any) -> Any:
+    """Put all objects into one label map; of an array, or of a tensor on its device.
+
+    As published, probabilities under 0.5 are no object's, and each pixel takes the largest.
+
+    Args:
+        probabilities: float `[P, ..., H, W]`, of P objects, in the order of their labels.
+
+    Returns:
+        int64 `[..., H, W]`: 0 background, p + 1 for object p; of equal ones the first object's.
+    """
+    return (probabilities.argmax(0) + 1) * (probabilities >= 0.5).any(0)
 
 
 def encode_labels(labels: np.ndarray) -> dict[int, Rle]:

@@ -50,13 +50,16 @@ def resized_frames[F: Picture](
 ) -> Generator[tuple[F, np.ndarray]]:
     """Yield each frame with its resized copy, uint8 [h, w, 3]; up to `ahead` are made meanwhile."""
     size = input_size.size_of(*(original := video.size))
-    is_loaded = isinstance(video, LoadedVideo) and video.input_size == input_size
-    loaded: list[Any] = video.loaded if is_loaded and isinstance(video, LoadedVideo) else []
+    loaded = _loaded(video, input_size)
     rest: Iterator[F] = video.frames(len(loaded)) if loaded else video.frames()
     pairs = mapped(lambda frame: (frame, input_size.resize(frame.image, size)), rest, threads)
     ahead = max(1, min(ahead, _fitting(original, size)))
     with closing(pairs), closing(read_ahead(chain(loaded, pairs), ahead)) as ready:
         yield from ready
+
+
+def _loaded(video: object, input_size: InputSize) -> list[Any]:
+    return video.loaded if isinstance(video, LoadedVideo) and video.input_size == input_size else []
 
 
 def _fitting(*sizes: Size) -> int:

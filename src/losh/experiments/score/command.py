@@ -24,9 +24,10 @@ from losh.errors import UserError, some_of
 from losh.evaluate.bootstrap import read_table
 from losh.evaluate.evaluation import score_model
 from losh.evaluate.main_scores import GIVEN, MARKS
+from losh.evaluate.masks import NO_MASKS
 from losh.evaluate.metric_names import require_free_names
 from losh.evaluate.result_files import scores_of, write_rows
-from losh.evaluate.setup import DatasetSetup, ModelSetup
+from losh.evaluate.setup import Setup
 from losh.evaluate.untrained import without_outputs
 from losh.experiments.model_use import how_to_use
 from losh.experiments.score.datasets import Dataset, find_datasets
@@ -68,7 +69,7 @@ class Asked:
 @dataclass(frozen=True)
 class _Scored:
     plan: Plan
-    setup: DatasetSetup
+    setup: Setup
     scores: dict[str, Any]
     """As metrics/eval/D.json, not rounded."""
     samples: pd.DataFrame
@@ -160,7 +161,7 @@ def _score(
         print(f"note: {who} run with its own code, which differs in {differs}")
     done = dict[str, _Scored]()
     with Progress(total=len(plans), unit="model") as bar:
-        for plan in sorted(plans, key=lambda plan: not plan.request.masks):
+        for plan in sorted(plans, key=lambda plan: not plan.masks):
             bar.set_description_str(name := plan.model.name)
             try:
                 done[name] = _run(plan)
@@ -172,13 +173,13 @@ def _score(
 
 
 def _run(plan: Plan) -> _Scored:
-    request, job = plan.request, plan.request.job
-    is_watched = is_repository(Path()) and not (request.masks or plan.other_code)
+    job = plan.job
+    is_watched = is_repository(Path()) and not (plan.masks or plan.other_code)
     with (
         without_outputs(plan.data) as data,
         watching_reads(job) if is_watched else nullcontext(),
     ):
-        setup, result = kind_of(job.model.path).part("scorer", score_model)(data, request)
+        setup, result = kind_of(job.model.path).part("scorer", score_model)(data, plan)
         write_rows(table := data.out / "expressions.csv", result.rows)
         return _Scored(plan, setup, scores_of(setup, result) | plan.marks, read_table(table))
 
@@ -195,7 +196,7 @@ def _compare(
         return
     data, by_label = scored[0].plan.data, {labels[x.plan.model.name]: x for x in scored}
     subjects = dataset.subjects(data.expressions()["text"]) if has_details else {}
-    setups = {label: x.setup for label, x in by_label.items() if isinstance(x.setup, ModelSetup)}
+    setups = {label: x.setup for label, x in by_label.items() if x.setup.masks is not NO_MASKS}
     for split, decides in deciding_first([*splits_of(scored[0].scores)] or [""]).items():
         runs = list[Run]()
         for label, x in by_label.items():
@@ -215,7 +216,7 @@ def _compare(
 def _way_to_use(label: str, plan: Plan) -> str:
     if plan.other_code:
         return f"To use {label}, check out its code."
-    if plan.request.masks or not has_tool():
+    if plan.masks or not has_tool():
         return ""
-    values = {f"evaluate.{key}": value for key, value in plan.request.job.params}
+    values = {f"evaluate.{key}": value for key, value in plan.job.params}
     return how_to_use(label, plan.model.file_name, values, plan.model.first_step)

@@ -31,8 +31,8 @@ from losh.data.download import download
 from losh.data.download.versions import place_of
 from losh.data.frames import extract_frames
 from losh.errors import UserError, reason
+from losh.evaluate.scored_folders import KEPT, KEPT_BYTES
 from losh.experiments.score.commits import Commit
-from losh.inference.finished_parts import KEPT, KEPT_BYTES
 from losh.short_text.parse import parse_text
 
 FORMS = 4

@@ -1,8 +1,9 @@
 """Find the masks that the stage evaluate or `losh score` has kept of a run; no network is run."""
 
-from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
+
+import pandas as pd
 
 from losh.core.media.stores import FrameStore
 from losh.core.params import FramesParams, Params, ShortTextParams
@@ -10,20 +11,24 @@ from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.ranks import Rank
 from losh.core.stage.entry import scratch_of
 from losh.errors import UserError
-from losh.evaluate.evaluation import epoch_file, predict_dataset
+from losh.evaluate.evaluation import epoch_file
 from losh.evaluate.given_masks import GivenMasks
+from losh.evaluate.masks import KeptMasks
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.request import Request
-from losh.evaluate.setup import DatasetSetup
+from losh.evaluate.scored_folders import scored_folder
+from losh.evaluate.setup import Setup
 from losh.experiments.score.commits import Commit
 from losh.experiments.score.datasets import Dataset
 from losh.experiments.score.models import find_candidate
 from losh.experiments.score.plan import plan_for
 from losh.experiments.shown_masks import scored_masks
 from losh.experiments.side_by_side import Masks
-from losh.inference.finished_parts import FinishedParts, scored_folder
-from losh.inference.job import Job, ModelFile
-from losh.inference.predict import predict
+from losh.inference.finished_parts import FinishedParts
+from losh.inference.job import Job
+from losh.inference.masks import Form, Predicted
+from losh.inference.predict import Step
+from losh.networks.losh.found_file import ModelFile
 from losh.report.earlier import ComparedRun
 
 _DATA = Path("data")
@@ -60,19 +65,31 @@ def kept_masks(
     if run:
         dataset = _OfTheStages(name, params.datasets[name], params.frames, scratch)
         plan = plan_for(find_candidate(run.commit, folder, Path()), dataset, params, prepared, None)
-        data, request = lacking() if plan.marks else (plan.data, plan.request)
+        data = lacking() if plan.marks else plan.data
+        request: Request = plan
     else:
         epoch = None if params.train.start.masks else params.evaluate.epoch
         file = ModelFile.of(DEFAULT_MODEL.with_name(epoch_file(epoch)) if epoch else DEFAULT_MODEL)
         job = Job(file, params.evaluate, store, _DATA, None, params.zero_shot, scratch)
-        data = DatasetSetup(store, _DATA, params.evaluate, Rank(), _DATA)
+        data = Setup(store, _DATA, params.evaluate, Rank(), _DATA)
         request = Request(job, keeps=True)
     if request.masks:
         return scored_masks(GivenMasks(request.masks, data), data)
     if not (kept := scored_folder(scratch, request.folder_name())).is_dir():
         lacking()
-    # Today's code reads what any commit's has kept.
-    request = replace(request, job=replace(request.job, load=lacking), predict=predict)
     protocol = protocol_of(store.index, whole_videos)
-    masks = predict_dataset(data, request, protocol, data.expressions(), FinishedParts(kept))
-    return scored_masks(masks, data)
+    step = Step(request.job, FinishedParts(kept), Rank())
+    parts = (protocol.wanted(data, rows) for rows in protocol.parts(data.expressions()).values())
+    found = [read_kept(step, rows, protocol.form) or lacking() for rows in parts]
+    return scored_masks(KeptMasks(kept, found), data)
+
+
+def read_kept(step: Step, expressions: pd.DataFrame, form: Form) -> Predicted | None:
+    """Find what the `predict` of any commit has kept; None if some masks are missing."""
+    if form != "samples":
+        found, missing = step.find_videos(expressions, label_maps=form == "label_maps")
+        return None if missing else found
+    if (batches := step.find_batches(wanted := step.sample_set(expressions))) is None:
+        return None
+    parts = [part for batch in batches if (part := step.find(step.key(wanted, batch), batch))]
+    return Predicted(parts) if len(parts) == len(batches) else None

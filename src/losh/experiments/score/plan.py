@@ -23,7 +23,7 @@ from losh.errors import UserError, some_of
 from losh.evaluate.given_masks import GivenMasks
 from losh.evaluate.main_scores import LEARNT_VIDEOS, NOT_AS_RUN
 from losh.evaluate.request import Request
-from losh.evaluate.setup import DatasetSetup
+from losh.evaluate.setup import Setup
 from losh.experiments.score.commits import Commit
 from losh.experiments.score.datasets import Dataset
 from losh.experiments.score.models import Candidate
@@ -34,13 +34,12 @@ _PARSER = "short_text/parse.py"
 Prepare = Callable[[FramesParams, ShortTextParams | Commit], Path]
 
 
-@dataclass
-class Plan:
-    """One model, ready to be scored on one dataset."""
+@dataclass(kw_only=True)
+class Plan(Request):
+    """The request for one row of the table: a model on a dataset."""
 
     model: Candidate
-    data: DatasetSetup
-    request: Request
+    data: Setup
     other_code: list[str] = field(default_factory=list)
     """The files in which its run's own code, which predicts for it, differs from today's."""
     marks: dict[str, str] = field(default_factory=dict)
@@ -73,7 +72,7 @@ def plan_for(
     store, sections = FrameStore(root / "frames" / dataset.name), _sections_of(config)
     section = section.model_copy(update={"untrained": False})
     job = Job(model.file, section, store, root, None, zero_shot, dataset.scratch, sections, code)
-    plan = Plan(model, DatasetSetup(store, root, section, Rank(), root), Request(job, keeps=True))
+    plan = Plan(job, keeps=True, model=model, data=Setup(store, root, section, Rank(), root))
     if run and GIVEN_MASKS in config:
         if "digest" not in (given := config[GIVEN_MASKS]):
             plan.marks[NOT_AS_RUN] = f"they are of today's files in {given['path']}"
@@ -83,7 +82,7 @@ def plan_for(
         changes += run.changes([*(x for x in job.key.files if x.startswith(SOURCE)), *others])
         if changes and run.has_step:
             plan.other_code = sorted({*changes})
-            plan.request = replace(plan.request, predict=run.predict, name=run.masks_name)
+            plan.predict, plan.name = run.predict, run.masks_name
         elif changes:
             differs = some_of(sorted({*changes}))
             plan.marks[NOT_AS_RUN] = f"today's code has predicted, which differs in {differs}"
@@ -124,7 +123,7 @@ def choose_videos(plans: list[Plan], split: str | None, has_others: bool) -> boo
             return False
         splits = " or ".join(table["split"].unique())
         raise UserError(f"{first.name} has no scored split {split}", f"Take {splits}")
-    given = [GivenMasks(x.request.masks, x.data).splits() for x in plans if x.request.masks]
+    given = [GivenMasks(x.masks, x.data).splits() for x in plans if x.masks]
     shared = {*table["split"]}.intersection(*filter(None, given))
     if not split and shared and (lacking := {*table["split"]} - shared):
         print(f"note: {' and '.join(sorted(lacking))} is left out, as some masks are not given")
@@ -135,7 +134,7 @@ def choose_videos(plans: list[Plan], split: str | None, has_others: bool) -> boo
     whole = any(FALLBACK in x or x.get(GIVEN_MASKS, {}).get("whole_videos") for x in configs)
     for plan in plans:
         plan.data, plan.marks = replace(plan.data, only=frozenset(videos)), plan.marks | marks
-        plan.request = replace(plan.request, has_others=has_others, whole_videos=whole)
+        plan.has_others, plan.whole_videos = has_others, whole
     return True
 
 

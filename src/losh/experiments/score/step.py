@@ -23,9 +23,11 @@ from losh.core.runtime.ranks import Rank
 from losh.core.stage.startup import tune_process
 from losh.errors import UserError, friendly
 from losh.evaluate.request import Request
-from losh.inference.finished_parts import FinishedParts, scored_folder
-from losh.inference.job import Job, ModelFile
+from losh.evaluate.scored_folders import scored_folder
+from losh.inference.finished_parts import FinishedParts
+from losh.inference.job import Job
 from losh.inference.predict import predict
+from losh.networks.losh.found_file import ModelFile
 from losh.short_text.parse import parse_text
 
 

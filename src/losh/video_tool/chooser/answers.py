@@ -9,7 +9,7 @@ import torch
 from torch import Tensor
 from torch.nn.utils.rnn import pad_sequence
 
-from losh.inference.finite import require_finite
+from losh.networks.finite import require_finite
 from losh.video_tool.chooser.inputs import Question, collate, size_of
 from losh.video_tool.chooser.kinds import eligible_objects
 from losh.video_tool.chooser.network import MASKED_LOGIT, ChooserNetwork, Prediction

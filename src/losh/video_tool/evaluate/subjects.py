@@ -11,10 +11,10 @@ from losh.core.runtime.files import is_file, write_json
 from losh.evaluate.cases import write_comparison
 from losh.evaluate.evaluation import predict_and_score, score_untrained
 from losh.evaluate.request import Request, Scored
-from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup
+from losh.evaluate.setup import DIGITS, ExpressionRow, Setup
 from losh.evaluate.untrained import Untrained
-from losh.inference.job import ModelFile
 from losh.inference.segmenter import Segmenter
+from losh.networks.losh.found_file import ModelFile
 from losh.video_tool.trained_head.model import HeadWithFallback
 from losh.video_tool.trained_head.requests import Vocabulary
 from losh.video_tool.trained_head.subjects import UNTRAINED, Subject
@@ -29,7 +29,7 @@ NAMED, DRAWN = 3, 12
 """Subjects and clips that the advice names, and subjects that get a picture."""
 
 
-def score_with_fallback(data: DatasetSetup, request: Request) -> Scored:
+def score_with_fallback(data: Setup, request: Request) -> Scored:
     """Score a model of `train.fallback` on whole videos, and, if asked, its fallback alone."""
     request = replace(request, whole_videos=True)
     setup, result = predict_and_score(data, request)
@@ -57,7 +57,7 @@ def score_with_fallback(data: DatasetSetup, request: Request) -> Scored:
 
 
 def write_subjects(
-    setup: ModelSetup,
+    setup: Setup,
     rows: list[ExpressionRow],
     before: Untrained,
     head: Mapping[tuple, float],

@@ -3,10 +3,10 @@
 from losh.core.runtime.machine import pick_device
 from losh.evaluate.evaluation import score_model
 from losh.evaluate.request import Request, Scored
-from losh.evaluate.setup import DatasetSetup, Result
+from losh.evaluate.setup import Result, Setup
 
 
-def score_chooser(data: DatasetSetup, request: Request) -> Scored:
+def score_chooser(data: Setup, request: Request) -> Scored:
     """Score a chooser: on pictures by the boxes that it picks among cached detections."""
     if data.protocol != "refcoco":
         return score_model(data, request)
@@ -20,7 +20,7 @@ def score_chooser(data: DatasetSetup, request: Request) -> Scored:
     return data, evaluate_boxes(request.job.model.path, data.name, data.root, rule, device)
 
 
-def score_own_clips(data: DatasetSetup, request: Request) -> Scored:
+def score_own_clips(data: Setup, request: Request) -> Scored:
     """Score a model of `train.fallback` and, if asked, the untrained model alone."""
     from losh.video_tool.evaluate.subjects import score_with_fallback  # imports the chooser
 

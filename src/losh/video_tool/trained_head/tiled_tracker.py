@@ -55,10 +55,9 @@ class TiledTracker(WholeVideoTracker):
             found: list[list[tuple[list[float], Prediction]]] = [[] for _ in sentences]
             for some in (slice(start, start + TILES) for start in range(0, len(tiling), TILES)):
                 clips, features = self._encode(tiles[some], tuple(x[some] for x in cached))
-                predicted = self.predict(clips, features, sentences, {})
-                for parts, (one, query) in zip(
-                    found, (predicted[x] for x in sentences), strict=True
-                ):
+                predicted = self.predict((clips, features), sentences, {})
+                for parts, pair in zip(found, sentences, strict=True):
+                    one, query = predicted[pair]
                     parts.append((one.scores[:, query].tolist(), one))
             stride, objects = clips.frames.shape[-1] // found[0][0][1].logits[0].shape[-1], []
             for parts in found:
