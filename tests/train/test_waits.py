@@ -1,4 +1,4 @@
-"""The stage's own step on a pretend GPU, from the loaded clips to the optimiser: where it waits."""
+"""The stage's own step on a pretend GPU, from the loaded clips to the gradients: where it waits."""
 
 import json
 from collections import Counter
@@ -54,10 +54,13 @@ def repeated_step(params, data, folder, monkeypatch):
         return losses
 
     monkeypatch.setattr(Trainer, "_step", watched)
+    # Its inner parts see the true device. test_cuda_placement.py has it on fake tensors.
+    monkeypatch.setattr(
+        "losh.train.trainer.update_weights", lambda *_: torch.ones((), device="cuda")
+    )
     monkeypatch.setattr(TrainingStep, "forward", counted)
     with pretend_gpu("cuda") as gpu, pytest.raises(Seen) as seen:
         train(params, folder, folder, data, folder / "scratch")
-    print(seen.value.args)
     return [[line.partition(":")[0] for line in lines] for lines in seen.value.args]
 
 
@@ -84,9 +87,7 @@ CHANGES = {
 
 @pytest.mark.integration
 @pytest.mark.parametrize("base", ["mttr", "referformer", "sgmg"])
-def test_only_matching_several_objects_waits_and_uploads(
-    base, unions, tmp_path, monkeypatch
-):
+def test_only_matching_several_objects_waits_and_uploads(base, unions, tmp_path, monkeypatch):
     params = tiny_params(model__base=base, train__text_encoder_learning_rate=1e-5, **CHANGES)
     assert params.model.backbone.name == "video_swin"
     waits, uploads = repeated_step(params, unions, tmp_path, monkeypatch)
