@@ -123,7 +123,6 @@ def measure(changes: Mapping[str, Any] | None = None, plan: Plan | None = None) 
     with (
         tempfile.TemporaryDirectory() as name,
         contextlib.redirect_stdout(io.StringIO()),  # notes on the made-up data
-        contextlib.redirect_stderr(io.StringIO()),  # and the bars of their features
         variables(LOSH_CLUSTER=""),
         compute.switches(),
     ):
@@ -133,7 +132,8 @@ def measure(changes: Mapping[str, Any] | None = None, plan: Plan | None = None) 
         for dataset in options.datasets:
             video = typical_video(dataset, asked, DATA)
             write_dataset(folder, dataset, params, video, max(2, plan.clips))
-            compute_features(dataset, params, folder, folder / "scratch")
+            with contextlib.redirect_stderr(io.StringIO()):  # its bar would cut through a table
+                compute_features(dataset, params, folder, folder / "scratch")
         is_pretrained = bool(asked.model.backbone.checkpoint or options.start_from)
         run = partial(_time_steps, params, folder, compute, processes, plan, is_pretrained)
         return restarting(run, processes)
