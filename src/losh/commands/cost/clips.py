@@ -72,7 +72,7 @@ def typical_video(name: str, params: Params, data: Path) -> TypicalVideo:
     video = _TYPICAL.get(dataset.kind, TypicalVideo())
     if dataset.kind == "folder":  # its protocol follows from its masks
         return video
-    return replace(video, protocol=reader_class(dataset.kind).protocol)
+    return replace(video, protocol=reader_class(dataset.kind)(name, dataset.kind, data).protocol)
 
 
 def write_dataset(root: Path, name: str, params: Params, video: TypicalVideo, count: int) -> None:

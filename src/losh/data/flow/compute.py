@@ -152,7 +152,7 @@ def _quantised(
 ) -> _Part:
     """Wait for a batch's fields on the stored grid, and quantise those that a GPU has not."""
     found = dict(zip(both_ways(pairs), wait(), strict=True))
-    fields, skipped = {}, []
+    fields, skipped = dict[Pair, np.ndarray](), []
     for pair in pairs:
         try:
             fields |= {

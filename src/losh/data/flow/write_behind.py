@@ -28,7 +28,7 @@ class WriteBehind:
         try:
             future = self._pool.submit(job, *inputs)
         except RuntimeError:  # a pool takes no work once the main thread has ended
-            (future := Future()).set_result(job(*inputs))
+            (future := Future[T]()).set_result(job(*inputs))
         self._jobs.append((future, is_result))
         return future
 
