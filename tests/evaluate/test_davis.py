@@ -103,7 +103,7 @@ def unsupervised(truths: list[np.ndarray], *frames: list[np.ndarray]) -> list[JF
         labels = np.zeros(ONE.shape, np.uint8)
         for i, mask in enumerate(masks):
             labels[mask] = i + 1
-        video.add(labels, np.stack(truths))
+        video.add(*video.measure(labels, np.stack(truths)))
     return video.scores()
 
 

@@ -48,7 +48,7 @@ from losh.evaluate.videos import (
 from losh.inference.finished_parts import FinishedParts
 from losh.inference.job import Job
 from losh.inference.segmenter import Segmenter
-from losh.networks.losh.found_file import ModelFile
+from losh.networks.found_file import ModelFile
 
 Prepare = Callable[..., tuple[Setup, pd.DataFrame]]
 

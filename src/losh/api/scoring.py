@@ -36,7 +36,7 @@ from losh.inference.network import NetworkSegmenter
 from losh.inference.options import Options
 from losh.inference.predictor import Predictor
 from losh.inference.uncached_size import UncachedSize
-from losh.networks.losh.found_file import ModelFile
+from losh.networks.found_file import ModelFile
 from losh.train.clip_training import validate
 
 

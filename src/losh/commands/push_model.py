@@ -16,9 +16,9 @@ from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError, first_line
 from losh.evaluate.main_scores import VARIANT
 from losh.model_kinds import kind_of
+from losh.networks.found_file import describe_training
 from losh.networks.losh.checkpoint import load_model, read_model_file
 from losh.networks.losh.files import FROZEN
-from losh.networks.losh.found_file import describe_training
 from losh.networks.losh.header import FALLBACK
 from losh.report.provenance import Provenance
 from losh.report.scores import numbers

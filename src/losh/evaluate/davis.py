@@ -38,8 +38,10 @@ class UnsupervisedVideo:
         self.last_label = self.num_frames = 0
         self.sums = np.zeros((2, self.num_labels, last))
 
-    def add(self, labels: np.ndarray, truths: np.ndarray, void: np.ndarray | None = None) -> None:
-        """Add an annotated frame.
+    def measure(
+        self, labels: np.ndarray, truths: np.ndarray, void: np.ndarray | None = None
+    ) -> tuple[np.ndarray, int]:
+        """Return J and F of each label with each true object in a frame, and its last label.
 
         Args:
             labels: uint8 `[H, W]`, of `label_map`.
@@ -51,7 +53,11 @@ class UnsupervisedVideo:
         count = min(last + 1, self.num_labels)
         predictions = labels == np.arange(1, count + 1, dtype=np.uint8)[:, None, None]
         scores = np.array(pairwise_j_and_f(predictions, truths, void))
-        self.sums += scores[:, np.minimum(np.arange(self.num_labels), count - 1)]
+        return scores[:, np.minimum(np.arange(self.num_labels), count - 1)], last
+
+    def add(self, scores: np.ndarray, last: int) -> None:
+        """Add an annotated frame, by the result of `measure`."""
+        self.sums += scores
         self.num_frames += 1
         self.last_label = max(self.last_label, last)
 

@@ -41,7 +41,7 @@ from losh.evaluate.untrained import Untrained, without_outputs
 from losh.inference.finished_parts import FinishedParts, Part
 from losh.inference.job import Job
 from losh.model_kinds import kind_of
-from losh.networks.losh.found_file import ModelFile
+from losh.networks.found_file import ModelFile
 from losh.networks.losh.header import FINE_TUNED, GIVEN_MASKS, config_of
 
 

@@ -211,15 +211,20 @@ class VideoScorer:
         store, video = self.setup.store, row.video
         first = store.benchmark_annotation(video, min(maps))
         davis = UnsupervisedVideo(most, [name for name, mask in first.items() if mask.any()])
-        for t, codes in maps.items():
+
+        def work(t: int) -> tuple[bytes | None, tuple[np.ndarray, int]]:
             truth = store.benchmark_annotation(video, t)
             labels = np.zeros(truth.size, np.uint8)
-            for label, code in codes.items():
+            for label, code in maps[t].items():
                 labels[decode(code)] = label
-            if self.setup.params.write_masks:
-                name = MaskNames(store.index).label_map(row.expression_set, video, t)
-                pngs[name] = label_png(labels)
-            davis.add(labels, np.stack([*map(truth.mask, davis.instances)]), truth.void())
+            png = label_png(labels) if self.setup.params.write_masks else None
+            truths = np.stack([*map(truth.mask, davis.instances)])
+            return png, davis.measure(labels, truths, truth.void())
+
+        for t, (png, measured) in zip(maps, mapped(work, maps, _threads()), strict=True):
+            if png:
+                pngs[MaskNames(store.index).label_map(row.expression_set, video, t)] = png
+            davis.add(*measured)
         return davis.scores()
 
     def _score_frame(self, row: Any, t: int, found: FrameMask, truth: _Annotation) -> _Frame:

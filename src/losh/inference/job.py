@@ -25,7 +25,7 @@ from losh.errors import UserError
 from losh.inference.options import Options
 from losh.inference.segmenter import Segmenter
 from losh.model_kinds import kind_of
-from losh.networks.losh.found_file import ModelFile
+from losh.networks.found_file import ModelFile
 from losh.networks.losh.header import (
     CHOOSES_FOR,
     FALLBACK,

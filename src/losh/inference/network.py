@@ -16,7 +16,7 @@ from losh.data.clips.samples import Sample
 from losh.inference.predictor import Prediction, Predictor, Rule
 from losh.inference.segmenter import Predictions, SamplePrediction, SampleSet, Segmenter
 from losh.inference.tracker import WholeVideoTracker
-from losh.networks.losh.found_file import describe_training
+from losh.networks.found_file import describe_training
 from losh.networks.pretrained.frozen.store import FeatureStore
 
 JOINT: Rule = "mean"
@@ -43,7 +43,7 @@ class NetworkSegmenter(Segmenter):
         own = predictor.model.base.chunk
         chunk, self._remembers = own or chunk, (own or 1) > 1
         super().__init__(
-            WholeVideoTracker(predictor, protocol, chunk, features),
+            WholeVideoTracker(predictor, protocol, chunk, features, halves=not own),
             describe_training(config) if config else "",
             predictor.model.reads_short(predictor.rule),
         )

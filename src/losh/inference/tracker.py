@@ -51,8 +51,8 @@ class WholeVideoTracker:
     A video that does not fit into one chunk is read twice. The first pass gives the scores of all
     queries, and keeps the masks of the best one so far. The second predicts only the chunks in
     which that was not the chosen query.
-    A base without `stable_queries` chooses in each chunk, in one pass. So does one with a
-    memory; other chunks than its own would give other masks, so it never gets shorter ones.
+    A base without `stable_queries` chooses in each chunk, in one pass.
+    One with a memory is read once too, in chunks of its own length.
     """
 
     predictor: Predictor
@@ -62,6 +62,8 @@ class WholeVideoTracker:
     """Frames at once; None: the whole video, as published."""
     features: FeatureStore | None = None
     """Holds the frozen encoders' features of a stored dataset's videos, with all their frames."""
+    halves: bool = field(default=True, kw_only=True)
+    """False for a base with a memory, whose masks would change in shorter chunks."""
     told: list[float] = field(default_factory=list, compare=False, kw_only=True)
     """The seconds of the note on a CPU's time, once it is printed."""
 
@@ -76,9 +78,9 @@ class WholeVideoTracker:
 
     def halved(self, frames: int) -> tuple[Self, int] | None:
         """See ChunkedTracker."""
-        longest = 1 if self.predictor.model.base.chunk else max(self._lengths(frames))
+        longest = max(map(len, chunks(frames, self.chunk or frames)))
         half = (longest + 1) // 2
-        return (replace(self, chunk=half), half) if longest > 1 else None
+        return (replace(self, chunk=half), half) if longest > 1 and self.halves else None
 
     def start[F: Picture](
         self, video: Video[F], sentences: Sequence[Pair]

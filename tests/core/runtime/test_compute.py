@@ -17,7 +17,7 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import ZeroShotParams
 from losh.evaluate.evaluation import evaluate
 from losh.inference.job import Job
-from losh.networks.losh.found_file import ModelFile
+from losh.networks.found_file import ModelFile
 from losh.networks.pretrained.computing import compute_of
 from losh.video_tool.commands.app import app
 

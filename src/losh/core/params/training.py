@@ -276,8 +276,9 @@ class TrainParams(Section):
     precision: Precision
     """auto: on CUDA bf16 if the GPU has it, else fp16; fp32 elsewhere. Published: fp16"""
     tf32: TF32 = False
-    """TF32 on NVIDIA GPUs: false, convolutions or true. Published: true (MTTR, SgMg, LoSh), false
-    (ReferFormer)"""
+    """Where NVIDIA GPUs may use TF32. false: nowhere; convolutions: only there, as PyTorch does by
+    default; true: also in matrix products. Published: true (MTTR, SgMg, LoSh), false (ReferFormer)
+    """
     cache_features: bool = True
     """Compute the features of dinov2 or siglip once; false allows augmentation."""
     cache_precision: Literal["fp32", "bf16", "auto"] = "fp32"

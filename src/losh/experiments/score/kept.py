@@ -28,7 +28,7 @@ from losh.inference.finished_parts import FinishedParts
 from losh.inference.job import Job
 from losh.inference.masks import Form, Predicted
 from losh.inference.predict import Step
-from losh.networks.losh.found_file import ModelFile
+from losh.networks.found_file import ModelFile
 from losh.report.earlier import ComparedRun
 
 _DATA = Path("data")

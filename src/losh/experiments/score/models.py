@@ -24,7 +24,7 @@ from losh.experiments.model_file import (
     revision_model,
 )
 from losh.experiments.score.commits import Commit
-from losh.networks.losh.found_file import ModelFile
+from losh.networks.found_file import ModelFile
 from losh.networks.losh.header import GIVEN_MASKS
 
 _COPY = "model.safetensors"

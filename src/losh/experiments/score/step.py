@@ -27,7 +27,7 @@ from losh.evaluate.scored_folders import scored_folder
 from losh.inference.finished_parts import FinishedParts
 from losh.inference.job import Job
 from losh.inference.predict import predict
-from losh.networks.losh.found_file import ModelFile
+from losh.networks.found_file import ModelFile
 from losh.short_text.parse import parse_text
 
 

@@ -14,7 +14,7 @@ from losh.evaluate.request import Request, Scored
 from losh.evaluate.setup import DIGITS, ExpressionRow, Setup
 from losh.evaluate.untrained import Untrained
 from losh.inference.segmenter import Segmenter
-from losh.networks.losh.found_file import ModelFile
+from losh.networks.found_file import ModelFile
 from losh.video_tool.trained_head.model import HeadWithFallback
 from losh.video_tool.trained_head.requests import Vocabulary
 from losh.video_tool.trained_head.subjects import UNTRAINED, Subject
