@@ -1,8 +1,8 @@
 """All losses of a step: one matching for both streams, their losses, LoSh's own losses."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterator
+from dataclasses import replace
 from functools import partial
 from itertools import batched, groupby, islice, product
 from typing import Self
@@ -26,9 +26,10 @@ from losh.networks.losh.losses import (
     owners,
     resized,
 )
-from losh.networks.losh.structures import ClipFlow, Indices, LayerPred, LoShOutput, Targets, copy_to
+from losh.networks.losh.structures import ClipFlow, Indices, LoShOutput, Targets, copy_to
 from losh.train.consistency import consistency_loss
 from losh.train.matching import assign
+from losh.train.stack import Stack, StreamTargets, by_block
 
 Counts = dict[str, float]
 """Divisors of the losses. Add those of all devices and micro-batches of a step: its losses
@@ -41,42 +42,6 @@ _ABSENT = 0.5
 _EMPTY = -2.0
 """The logit below which the loss `absent` leaves a pixel alone. Were it pushed further, a network
 that cannot yet tell absence would empty all masks, and the Dice loss could not bring them back."""
-
-
-@dataclass(frozen=True)
-class StreamTargets:
-    """Prepared targets of both streams, for E expressions."""
-
-    long: list[Targets]
-    short: list[Targets]
-    counted: list[bool]
-    """For each expression: whether the short stream takes part in losses and matching."""
-
-
-@dataclass(frozen=True)
-class Stack:
-    """L decoder layers of the long stream and then of the short one, as one batch.
-
-    So each formula runs once. A block is one layer's E expressions in one stream.
-    """
-
-    pred: LayerPred
-    targets: list[Targets]
-    counted: list[bool]
-    """As in `StreamTargets`, for the L * E rows of one stream."""
-    streams: tuple[str, ...]
-    suffixes: list[str]
-    """Of the names of each layer's losses."""
-
-    @classmethod
-    def of(cls, output: LoShOutput, prepared: StreamTargets, layers: Sequence[int]) -> Self:
-        """Stack layers of equal shapes."""
-        streams = ("long",) if output.short is None else ("long", "short")
-        blocks = [*product(streams, layers)]
-        pred = LayerPred.cat([getattr(output, stream)[layer] for stream, layer in blocks])
-        targets = [target for stream, _ in blocks for target in getattr(prepared, stream)]
-        suffixes = ["" if layer == len(output.long) - 1 else f"_{layer}" for layer in layers]
-        return cls(pred, targets, prepared.counted * len(layers), streams, suffixes)
 
 
 def learns_absence(params: Params) -> bool:
@@ -173,7 +138,9 @@ class Criterion:
             prepared = self.prepare(targets, size)
             stacks = [Stack.of(output, prepared, x) for x in self._groups(output, prepared)]
             matches = assign([cost for x in stacks for cost in self.joint_costs(x, size)])
-            for stack, indices in zip(stacks, _cut(matches, stacks), strict=True):
+            rest = iter(matches)
+            for stack in stacks:
+                indices = [*islice(rest, len(stack.counted))]
                 for key, loss in self._stack_losses(output, stack, indices):
                     before = losses.get(key)
                     losses[key] = replace(loss, sum=before.sum + loss.sum) if before else loss
@@ -323,34 +290,17 @@ class Criterion:
             found = run(partial(self.objective.losses, *given))
             for name, loss in found.items():
                 is_whole = self.objective.stacks and loss.terms is None
-                yield from _by_block(name, loss, [("long", "")] if is_whole else some)
+                yield from by_block(name, loss, [("long", "")] if is_whole else some)
 
         def outside() -> Tensor:
-            both = resized(masks.flatten(0, 1)[:, None], grid)[:, 0].split([len(frames)] * 2)
-            return nn.intersection_loss(*both, "none", form=self.weights.intersection_form) * frames
+            long, short = resized(masks.flatten(0, 1)[:, None], grid)[:, 0].split([len(frames)] * 2)
+            form = self.weights.intersection_form
+            return nn.intersection_loss(long, short, "none", form=form) * frames
 
         if len(stack.streams) == 2 and self.weights.intersection:
             frames = self._compared_frames(stack)[rows[: len(rows) // 2]].flatten()  # [P * K]
             loss = Loss.of(run(outside), "pairs", self.weights.intersection)
-            yield from _by_block("intersection", loss, [*product(["intersection"], stack.suffixes)])
-
-
-def _cut(matches: list[Indices], stacks: list[Stack]) -> list[list[Indices]]:
-    rest = iter(matches)
-    return [[*islice(rest, len(stack.counted))] for stack in stacks]
-
-
-def _by_block(
-    name: str, loss: Loss, blocks: Sequence[tuple[str, str]]
-) -> list[tuple[tuple[str, str], Loss]]:
-    """Divide a loss among its blocks, each (part, suffix)."""
-    sums = [loss.sum]
-    if loss.terms is not None and len(blocks) > 1:
-        sums = [*loss.terms.reshape(len(blocks), loss.terms.numel() // len(blocks)).sum(1)]
-    return [
-        ((part, name + suffix), Loss(value, loss.divisor, loss.weight))
-        for (part, suffix), value in zip(blocks, sums, strict=True)
-    ]
+            yield from by_block("intersection", loss, [*product(["intersection"], stack.suffixes)])
 
 
 def _kept[Result](losses: Callable[[], Result]) -> Result:

@@ -167,8 +167,11 @@ class GraphedNetwork:
             # With room to grow, since earlier graphs keep theirs.
             size = starts[-1] * 2 if role in self._memory else starts[-1]
             self._memory[role] = torch.empty(size, dtype=torch.uint8, device="cuda")
+        # Not views: a change of one would count as a change of all.
         memory = self._memory[role].untyped_storage()
         return [
-            torch.empty(0, dtype=x.dtype, device="cuda").set_(memory, start // x.itemsize, x.shape)
+            torch.empty(0, dtype=x.dtype, device="cuda").set_(
+                memory, start // x.itemsize, x.shape, torch.empty(x.shape, device="meta").stride()
+            )
             for x, start in zip(tensors, starts, strict=False)
         ]

@@ -237,7 +237,8 @@ class MTTRObjective(Objective):
         is_referred = [tuple(i == t.referred for i in places) for t in targets]
         is_positive = torch.stack([t.visible for t in targets])[..., None, None]
         is_positive = is_positive & tensor_like(is_referred, is_positive)[:, None, None]
-        right = torch.where(is_positive, *pred.scores.softmax(-1).split(1, -1))  # [E, K, N, n]
+        referred, no_object = pred.scores.softmax(-1).split(1, -1)
+        right = torch.where(is_positive, referred, no_object)  # [E, K, N, n]
         cost = -REFERENCE * right.mean(1) - DICE * dice.view(right.shape).mean(1)
         return [one[:, :n] for one, n in zip(cost, counts, strict=True)]
 
@@ -297,7 +298,8 @@ def reference_loss(
     chosen = torch.zeros_like(scores[:, 0, :, 0], dtype=torch.bool)  # [B, N]
     chosen[rows, queries] = instances == tensor_like([t.referred for t in targets], rows)[rows]
     positive = chosen[:, None] & torch.stack([t.visible for t in targets])[..., None]
-    log_p = torch.where(positive, *scores.log_softmax(-1).unbind(-1))
+    of_referred, of_no_object = scores.log_softmax(-1).unbind(-1)
+    log_p = torch.where(positive, of_referred, of_no_object)
     return -(torch.where(chosen, 1.0, no_object)[:, None] * log_p).sum((1, 2))
 
 

@@ -58,9 +58,9 @@ class WindowAttention(nn.Module):
 
     def _by_kind(self, tokens: Tensor, shape: tuple[int, ...]) -> Tensor:
         """Attend in each kind of windows: [B, L + 1, C] -> [B, L, C]; see `grouped_windows`."""
-        order, places, *columns, kinds = grouped_windows(tokens, shape)
+        order, places, columns, of_padded, asking, kinds = grouped_windows(tokens, shape)
         qkv = self.qkv(tokens.index_select(1, order)).split([m * n for m, n in kinds], 1)
-        bias = self._bias(*columns, sum(n for _, n in kinds)).to(qkv[0].dtype)
+        bias = self._bias(columns, of_padded, asking, sum(n for _, n in kinds)).to(qkv[0].dtype)
         biases, parts = bias.split([n * n for _, n in kinds], 1), []
         for x, bias, (m, n) in zip(qkv, biases, kinds, strict=True):
             x = x.unflatten(1, (m, n)).unflatten(3, (3, self.num_heads, -1))
