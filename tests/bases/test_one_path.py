@@ -45,6 +45,9 @@ CONTAINERS = nn.ModuleList, nn.ModuleDict
 class Texts:
     device = torch.device("cpu")
 
+    def of_video(self, sentences):
+        return self
+
     def inputs(self, sentences):
         return sentence_ids(tuple(map(len, sentences)))
 

@@ -97,18 +97,15 @@ class WholeVideoTracker:
         inside, compute = predictor.input_size.size_of(*video.size), predictor.compute
         pasts = Pasts() if base.chunk else None
         self._tell_time(video.count, len(pairs), inside)
-        with compute.switches():
-            texts = predictor.texts.of_video(chain(*pairs))
-        tracker = replace(self, predictor=replace(predictor, texts=texts))
         with closing(KeptPredictions(compute.budget * (compute.device.type != "cpu"))) as kept:
             if len(lengths) > 1 and base.stable_queries and not base.chunk:
-                queries, padded = tracker._choose(video, lengths, pairs, kept)
+                queries, padded = self._choose(video, lengths, pairs, kept)
             for number, (frames, encoded) in enumerate(self._chunks(video, lengths)):
                 padded = padded or size_of(encoded()[0].frames.shape[-2:])
                 known = ((x, kept.get((number, x, queries.get(x)), compute.device)) for x in pairs)
                 found = {pair: (one, queries[pair]) for pair, one in known if one}
                 if missing := [pair for pair in pairs if pair not in found]:
-                    found |= tracker.predict(encoded(), missing, queries, pasts)
+                    found |= self.predict(encoded(), missing, queries, pasts)
                 ordered = [found[long, short] for long, short in sentences]
                 objects = objects_of(ordered, predictor, self.protocol, padded, inside)
                 yield from zip(frames, objects or [[] for _ in frames], strict=True)
@@ -170,10 +167,13 @@ class WholeVideoTracker:
         each = _PIXEL_BYTES * model.base.d_model * pixels * self._streams
         fitting = self.predictor.compute.budget // each
         size = max(1, fitting) if model.base.batches_sentences else 1
+        with self.predictor.compute.switches():
+            texts = self.predictor.texts.of_video(chain(*pairs))
+        tracker = replace(self, predictor=replace(self.predictor, texts=texts))
         while batch := [pair for pair in pairs if pair not in found][:size]:
             past = None if pasts is None else pasts.setdefault(batch[0], Past({}, {}))
             try:
-                found |= self._batch(chunk, batch, queries, past)
+                found |= tracker._batch(chunk, batch, queries, past)
             except (RuntimeError, MemoryError) as error:
                 if len(batch) == 1 or past or not is_out_of_memory(error):
                     raise
