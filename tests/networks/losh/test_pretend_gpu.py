@@ -98,7 +98,6 @@ def test_a_text_encoder_trains_in_fp16_with_checkpointed_blocks(
     assert train(params, tmp_path, tmp_path, windows, tmp_path / "scratch")["loss"]["total"] > 0
 
 
-@pytest.mark.integration
 @pytest.fixture(scope="module")
 def davis(tmp_path_factory):
     root = tmp_path_factory.mktemp("davis")
