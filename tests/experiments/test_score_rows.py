@@ -29,7 +29,7 @@ from losh.networks.losh.checkpoint import load_model, save_model
 
 pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("predicted")]
 
-MODEL, PREDICT = Path("data/model/model.safetensors"), "inference/predict.py"
+MODEL, PREDICT = Path("data/model/model.safetensors"), "inference/encoding.py"
 EMPTYING = "\n\ndef encode_mask(mask, usual=encode_mask):\n    return usual(mask & False)\n"
 SQUARES = [f"{video},the square,1,test," for video in ("a", "bb")]
 

@@ -18,12 +18,16 @@ OF_TRAINING = ("train sentence", "train mask", "valid sentence", "valid mask")
 OF_EVALUATION = ("metric", "file that predicting reads", "code that predicts")
 """They train nothing either, and the first predicts nothing."""
 EDITS = (*OF_TESTS, *OF_TRAINING, *OF_EVALUATION)
-METRICS, PREDICT = "src/losh/evaluate/mask_metrics.py", "src/losh/inference/predict.py"
+METRICS, PREDICT = "src/losh/evaluate/mask_metrics.py", "src/losh/inference/encoding.py"
 INVERTING = """
 
 def encode_mask(mask, usual=encode_mask):
     rows = np.arange(len(mask)) < {} + 3 * int(open("configs/rows.txt").read())
     return usual(mask ^ rows[:, None])
+
+
+def encode_masks(masks):
+    return [*map(encode_mask, masks)]
 """
 SOURCE = "data/sources/first"
 SCORES = ("metrics/eval", "metrics/main", "metrics/plots", "data/evaluate")
