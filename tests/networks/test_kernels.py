@@ -23,12 +23,12 @@ runs = pytest.mark.skipif(
     not (ON_GPU or os.environ.get("TRITON_INTERPRET")), reason="run by the last test"
 )
 PRECISIONS = {("fp32", False): 1e-5}
-WINDOWS = [((2, 3, 9, 4, 32), (2, 7, 7), (1, 3, 3)), ((1, 1, 5, 9, 64), (2, 7, 7), (0, 0, 0))]
-LEVELS = [[(4, 3), (2, 2)]]
+WINDOWS = [((2, 3, 9, 4, 32), (2, 7, 7), (1, 3, 3)), ((1, 1, 5, 9, 16), (2, 7, 7), (0, 0, 0))]
+LEVELS = [([(4, 3), (2, 2)], 16)]
 if ON_GPU:
     PRECISIONS |= {("fp32", True): 5e-3, ("fp16", False): 5e-3, ("bf16", False): 4e-2}
     WINDOWS += [((2, frames, 20, 36, 96), (8, 7, 7), (4, 3, 3)) for frames in (5, 10)]
-    LEVELS += [[(48, 80), (24, 40), (12, 20), (6, 10)]]
+    LEVELS += [([(48, 80), (24, 40), (12, 20), (6, 10)], 32)]
 
 
 def errors(run, leaves, module, compute, monkeypatch):
@@ -52,7 +52,7 @@ def errors(run, leaves, module, compute, monkeypatch):
 @pytest.mark.parametrize(("shape", "window", "shift"), WINDOWS)
 def test_window_attention(shape, window, shift, precision, monkeypatch):
     torch.manual_seed(0)
-    layer = video_swin.WindowAttention(shape[-1], shape[-1] // 32, window, shift).to(DEVICE)
+    layer = video_swin.WindowAttention(shape[-1], max(1, shape[-1] // 32), window, shift).to(DEVICE)
     torch.nn.init.normal_(layer.relative_position_bias_table)
     x = torch.randn(shape, device=DEVICE, requires_grad=True)
     compute, leaves = Compute.choose(*precision, DEVICE), [x, *layer.parameters()]
@@ -61,15 +61,15 @@ def test_window_attention(shape, window, shift, precision, monkeypatch):
 
 
 @runs
-@pytest.mark.parametrize("shapes", LEVELS)
-def test_deformable_sampling(shapes, monkeypatch):
+@pytest.mark.parametrize(("shapes", "depth"), LEVELS)
+def test_deformable_sampling(shapes, depth, monkeypatch):
     """Some points lie outside. None lies near a cell's centre, where the gradient jumps."""
     torch.manual_seed(0)
     cells, each = sum(h * w for h, w in shapes), (2, 37, 3, len(shapes), 2)
     sides = torch.tensor(shapes).flip(1)[:, None]
     places = (torch.rand(*each, 2) * 1.4 - 0.2) * sides
     points = (places.floor() + 0.5 + torch.rand_like(places).clamp(0.05, 0.95)) / sides
-    given = torch.randn(2, cells, 3, 32), points, torch.rand(each)
+    given = torch.randn(2, cells, 3, depth), points, torch.rand(each)
     value, *rest = leaves = [x.to(DEVICE).requires_grad_() for x in given]
 
     def run():

@@ -9,8 +9,8 @@ from torch import Tensor
 
 from losh.errors import first_line
 
-_DEPTHS = (16, 32, 64)
-"""Channels of an attention head that the kernels take."""
+_DEPTHS = (16, 32)
+"""Channels of an attention head that the kernels take. More may not fit into shared memory."""
 
 
 def can_fuse(x: Tensor, depth: int) -> bool:
