@@ -42,10 +42,12 @@ def repeated_step(params, data, folder, monkeypatch):
     def watched(trainer, loaded):
         step(trainer, loaded)
         gpu.waits.clear()
+        gpu.library_waits.clear()
         uploads.clear()
         with torch.profiler.profile(acc_events=True) as profile:
             step(trainer, loaded)
-        raise Seen([*gpu.waits.elements(), *waits_of_backward(profile)], uploads)
+        waits = gpu.waits + gpu.library_waits
+        raise Seen([*waits.elements(), *waits_of_backward(profile)], uploads)
 
     def counted(*given):
         gpu.uploads.clear()

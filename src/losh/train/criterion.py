@@ -297,9 +297,9 @@ class Criterion:
             form = self.weights.intersection_form
             return nn.intersection_loss(long, short, "none", form=form) * frames
 
-        if len(stack.streams) == 2 and self.weights.intersection:
+        if len(stack.streams) == 2 and (weight := self.weights.intersection):
             frames = self._compared_frames(stack)[rows[: len(rows) // 2]].flatten()  # [P * K]
-            loss = Loss.of(run(outside), "pairs", self.weights.intersection)
+            loss = Loss.of(run(outside), "pairs", weight)
             yield from by_block("intersection", loss, [*product(["intersection"], stack.suffixes)])
 
 

@@ -134,7 +134,7 @@ def measure(changes: Mapping[str, Any] | None = None, plan: Plan | None = None) 
             write_dataset(folder, dataset, params, video, max(2, plan.clips))
             with contextlib.redirect_stderr(io.StringIO()):  # its bar would cut through a table
                 compute_features(dataset, params, folder, folder / "scratch")
-        is_pretrained = bool(asked.model.backbone.checkpoint or options.start_from)
+        is_pretrained = bool(asked.model.backbone.checkpoint or options.start.name)
         run = partial(_time_steps, params, folder, compute, processes, plan, is_pretrained)
         return restarting(run, processes)
 

@@ -174,7 +174,7 @@ def predict(
     ] = False,
     fixed_camera: Annotated[
         bool,
-        Network(
+        Input(
             "--fixed-camera",
             help="for models of my_videos: measure motion in the frame, even if the background "
             "moves, as a conveyor belt does",
