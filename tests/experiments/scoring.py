@@ -38,7 +38,8 @@ def command(*names, folder=None, options=()):
     """Run the command; return its CSV."""
     given = [word for name in names for word in ("--model", str(name))]
     main(["score", *([str(folder)] if folder else []), *given, *options, "-o", "../t.csv"])
-    return pd.read_csv("../t.csv", keep_default_na=False, na_values=[""])
+    as_text = {"model": str}  # a commit's name may be all digits
+    return pd.read_csv("../t.csv", keep_default_na=False, na_values=[""], dtype=as_text)
 
 
 def files():

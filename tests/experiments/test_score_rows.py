@@ -35,8 +35,7 @@ SQUARES = [f"{video},the square,1,test," for video in ("a", "bb")]
 
 
 def whole(table, key="j_and_f"):
-    named = table.astype({"model": str})  # a commit's name may be all digits
-    return named.query("by == 'all'").set_index("model")[key].to_dict()
+    return table.query("by == 'all'").set_index("model")[key].to_dict()
 
 
 def refusal(capsys, *names, **options):
