@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 import torch
+from fixtures.parity_samwise import imported
+from fixtures.small_models import sentence_ids, small_clips
 from fixtures.tiny_training import BASES, ROOT, tiny_params, tiny_raw
 from torch._subclasses import FakeTensorMode
 
@@ -102,3 +104,18 @@ def test_a_network_compiles_as_one_graph_and_gives_the_masks_and_gradients_of_th
     assert any(
         "relative_position" in k and x is not None and x.any() for k, x in found[0][1].items()
     )
+
+
+@pytest.mark.integration
+def test_samwise_compiles_as_one_graph():
+    network = imported("video", {"short_stream": True}, side=None)[0].train()
+    clips = small_clips(clips=1, frames=2, size=(64, 64), annotated=(0, 1))
+    inputs, graphs = (clips, sentence_ids((5,)), sentence_ids((3,))), []
+    torch.compiler.reset()
+    compiled = torch.compile(network, backend=lambda x, _: graphs.append(x) or x, fullgraph=True)
+    found = []
+    for module in (compiled, network):
+        torch.manual_seed(0)
+        found.append(module(*inputs).long[-1].masks)
+    torch.testing.assert_close(*found, atol=1e-3, rtol=1e-3)
+    assert len(graphs) == 1

@@ -108,7 +108,8 @@ class Pipeline(RVOSPipeline):
     def fuse(self, video: VideoFeats, text: TextFeats) -> Tokens:
         """Return the neck's tokens. `extra` has the skip map at stride 8, and the prompt."""
         stage, mixed = (x.movedim(2, 4) for x in video.levels[1:])
-        pixels, words, stages = video.extra[0], text.words, list[Tensor]()
+        pixels, words = video.extra[0], text.words
+        stages: list[Tensor] = []
         for i, adapter in enumerate(self.adapters):
             if i:
                 stage = self.backbone.stage(i + 1, stages[-1]).unflatten(0, stage.shape[:2])
@@ -141,7 +142,8 @@ class Pipeline(RVOSPipeline):
         """Decode K frames in turn, each with the memory of those before it."""
         by_row = tokens.maps(memory)[0], *tokens.extra
         inputs = [x.unflatten(0, video.pad.shape[:2]).unbind(1) for x in by_row]
-        bank, frames, decisions = earlier or MemoryBank(), list[Decoded](), []
+        bank, decisions = earlier or MemoryBank(), []
+        frames: list[Decoded] = []
         for k, (image, skip, prompt) in enumerate(zip(*inputs, strict=True)):
             skips = [video.levels[0][:, k], skip]
             frames.append(found := self._decoded(image, prompt, skips, bank))

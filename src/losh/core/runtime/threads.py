@@ -14,7 +14,7 @@ def mapped[T, R](work: Callable[[T], R], items: Iterable[T], threads: int) -> Ge
     pool, begun = ThreadPoolExecutor(threads, "mapped"), deque[Future[R]]()
     try:
         for item in items:
-            begun.append(_begin(pool, work, item))
+            begun.append(begin(pool, work, item))
             if len(begun) > 2 * threads:
                 yield begun.popleft().result()
         while begun:
@@ -55,15 +55,16 @@ class WorkBehind:
 
         if not self._most:
             return after(None)
-        self._open.append(_begin(self._pool, after, self._open[-1] if self._open else None))
+        self._open.append(begin(self._pool, after, self._open[-1] if self._open else None))
         while self._open and (len(self._open) > self._most or self._open[0].done()):
             self._open[0].result()
             self._open.popleft()
 
 
-def _begin[T, R](pool: ThreadPoolExecutor, work: Callable[[T], R], item: T) -> Future[R]:
+def begin[R](pool: ThreadPoolExecutor, work: Callable[..., R], *inputs: Any) -> Future[R]:
+    """Give work to a pool, or do it now where that is no longer possible."""
     try:
-        return pool.submit(work, item)
+        return pool.submit(work, *inputs)
     except RuntimeError:  # a pool takes no work once the main thread has ended
-        (done := Future[R]()).set_result(work(item))
+        (done := Future[R]()).set_result(work(*inputs))
         return done

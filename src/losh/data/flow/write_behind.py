@@ -5,6 +5,8 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, Self
 
+from losh.core.runtime.threads import begin
+
 
 class WriteBehind:
     """Runs jobs in threads, and gives their results and errors back in order.
@@ -25,10 +27,7 @@ class WriteBehind:
 
     def submit[T](self, job: Callable[..., T], *inputs: Any, is_result: bool = False) -> Future[T]:
         """Start a job. Unless `is_result`, `results` gives only its error."""
-        try:
-            future = self._pool.submit(job, *inputs)
-        except RuntimeError:  # a pool takes no work once the main thread has ended
-            (future := Future[T]()).set_result(job(*inputs))
+        future = begin(self._pool, job, *inputs)
         self._jobs.append((future, is_result))
         return future
 
