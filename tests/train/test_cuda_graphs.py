@@ -84,8 +84,7 @@ def test_each_replay_draws_the_dropout_of_its_seed():
 
 @pytest.mark.integration
 def test_compiled_blocks_and_losses_take_a_new_size_without_compiling_again():
-    backbone = {"name": "timm/test_resnet", "checkpoint": None}
-    model = opened(small_model(base="sgmg", backbone=backbone))
+    model = opened(small_model(base="sgmg"))
     step, compiled = TrainingStep(model.train(), criterion_of(model)), []
     batches = [batch_of(i, size, words) for i, size in enumerate([(96, 160), (128, 224)])]
     expected = accumulated(step, batches)

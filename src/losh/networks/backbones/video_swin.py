@@ -19,7 +19,6 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 from torchvision.models.swin_transformer import PatchMerging
 from torchvision.models.video.swin_transformer import PatchEmbed3d
-from torchvision.ops import stochastic_depth
 
 from losh.core.params import BackboneParams
 from losh.networks.backbones.backbone import Backbone, MotionBranch
@@ -111,9 +110,21 @@ class SwinBlock(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         """[B, T, H, W, C] -> the same shape."""
-        for norm, branch in ((self.norm1, self.attn), (self.norm2, self.mlp)):
-            x = x + stochastic_depth(branch(norm(x)), self.drop_path, "row", self.training)
-        return x
+        kept, rate = [], self.drop_path * self.training
+        if rate:
+            draws = (x.new_empty(len(x), 1, 1, 1, 1).bernoulli_(1 - rate) for _ in range(2))
+            kept = [draw.div_(1 - rate) for draw in draws]
+        return self._residuals(x, self.attn(self.norm1(x)), *kept)
+
+    def _residuals(self, x: Tensor, attended: Tensor, *kept: Tensor) -> Tensor:
+        """Add both branches, each times its factor of stochastic depth, if there are any."""
+        x = x.addcmul(attended, kept[0]) if kept else x + attended
+        branch = self.mlp(self.norm2(x))
+        return x.addcmul(branch, kept[1]) if kept else x + branch
+
+    def compile(self, *options: Any, **named: Any) -> None:
+        """Compile all but the attention, whose windows differ with each size."""
+        vars(self)["_residuals"] = torch.compile(self._residuals, *options, **named)
 
 
 PRESETS = {

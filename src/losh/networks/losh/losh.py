@@ -4,6 +4,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
 
+import torch
 from torch import Tensor, nn
 
 from losh.core.params import ModelParams
@@ -25,6 +26,8 @@ from losh.networks.losh.structures import (
 from losh.networks.losh.text_encoder import TextEncoder
 
 Text = TextIds | TextFeats
+_KINDS_OF_BLOCKS = 32
+"""Of one class, each compiled by itself. Hiera alone has more than torch allows by default."""
 
 
 class _Stream(NamedTuple):
@@ -65,6 +68,8 @@ class LoSh(TwoStreams):
 
     def compile_blocks(self) -> None:
         """Compile the repeated blocks of backbone and encoder, for inputs of any size."""
+        limits = torch._dynamo.config
+        limits.recompile_limit = max(limits.recompile_limit, _KINDS_OF_BLOCKS)
         for block in (*self.base.backbone.repeated_blocks(), *self.base.encoder_layers):
             block.compile(dynamic=True)
 
