@@ -102,6 +102,7 @@ def test_drop_path_drops_a_clips_branch_in_training_alone() -> None:
         assert all(torch.equal(a, b) for a, b in zip(model(frames), model(frames), strict=True))
         dropped = (block.train()(x) == x).flatten(1).all(1)
     assert 0.5 < dropped.float().mean() < 1
+    assert torch.equal(small(drop_path=1.0).layers[-1].blocks[-1].train()(x), x)
 
 
 def test_an_untrained_motion_branch_changes_not_a_bit_and_its_weights_are_loaded() -> None:

@@ -113,7 +113,7 @@ class SwinBlock(nn.Module):
         kept, rate = [], self.drop_path * self.training
         if rate:
             draws = (x.new_empty(len(x), 1, 1, 1, 1).bernoulli_(1 - rate) for _ in range(2))
-            kept = [draw.div_(1 - rate) for draw in draws]
+            kept = [draw.div_(1 - rate or 1) for draw in draws]
         return self._residuals(x, self.attn(self.norm1(x)), *kept)
 
     def _residuals(self, x: Tensor, attended: Tensor, *kept: Tensor) -> Tensor:
