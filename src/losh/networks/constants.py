@@ -10,9 +10,6 @@ from typing import Any
 import torch
 from torch import Tensor
 
-_IN_GRAPHS: dict[int, object] = {}
-"""Constants that a CUDA graph reads by their addresses. They must outlive the caches."""
-
 
 def kept_by_shape[Result](
     size: int = 256,
@@ -32,12 +29,7 @@ def kept_by_shape[Result](
 
         @wraps(make)
         def kept(like: Tensor, *shapes: Hashable) -> Result:
-            if is_traced(like):
-                return make(like.device, *shapes)
-            result = made(like.device, *shapes)
-            if torch.cuda.is_initialized() and torch.cuda.is_current_stream_capturing():
-                _IN_GRAPHS[id(result)] = result
-            return result
+            return (make if is_traced(like) else made)(like.device, *shapes)
 
         vars(kept)["kept"] = made
         return kept

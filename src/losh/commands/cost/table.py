@@ -60,9 +60,8 @@ def _faster(params: Params) -> Iterator[dict[str, Any]]:
     options, best = params.train, Compute.choose("auto")
     if best.dtype == torch.bfloat16 != Compute.choose(options.precision).dtype:
         yield {"train.precision": "bf16"}
-    for key in ("cuda_graphs", "compile") if best.device.type == "cuda" else ():
-        if not getattr(options, key):
-            yield {f"train.{key}": True}
+    if best.device.type == "cuda" and not options.compile:
+        yield {"train.compile": True}
 
 
 def _in_own_process(changes: Mapping[str, Any], plan: Plan) -> Cost | str:

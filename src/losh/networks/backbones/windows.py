@@ -9,14 +9,11 @@ from itertools import batched
 
 import numpy as np
 import torch
-from torch import Tensor
 
 from losh.networks.constants import kept_by_shape
 from losh.networks.losh.structures import copy_to
 
 Size3 = tuple[int, int, int]
-BLOCK = 64
-"""Cells that the fused kernel takes at once."""
 
 
 def displacements(window: tuple[int, ...]) -> int:
@@ -54,24 +51,6 @@ def _windows(shape: tuple[int, ...]) -> tuple[np.ndarray, np.ndarray, np.ndarray
     index = relative_positions(window)[:count, :count]
     tokens = np.where(real, tokens, math.prod(size))
     return tokens.reshape(-1, count), regions.reshape(-1, count), index
-
-
-@kept_by_shape()
-def padded_windows(device: torch.device, shape: tuple[int, ...]) -> tuple[Tensor, ...]:
-    """Return `_windows` for the fused kernel, with N a multiple of `BLOCK` and a flat index."""
-    tokens, regions, index = _windows(shape)
-    more = (0, 0), (0, -len(index) % BLOCK)
-    tokens = np.pad(tokens, more, constant_values=math.prod(shape[:3])).astype(np.int32)
-    regions = np.pad(regions, more, constant_values=-1).astype(np.int8)
-    tables = (copy_to(torch.from_numpy(x), device) for x in (tokens, regions))
-    return *tables, _padded_index(torch.empty(0, device=device), shape[3:6], len(index))
-
-
-@kept_by_shape()
-def _padded_index(device: torch.device, window: tuple[int, ...], cells: int) -> Tensor:
-    # Wrapped, so that the surplus cells' zero gradients are not all added to one row.
-    index = np.pad(relative_positions(window)[:cells, :cells], (0, -cells % BLOCK), "wrap")
-    return copy_to(torch.from_numpy(index.flatten()), device)
 
 
 @kept_by_shape(64)
