@@ -14,7 +14,7 @@ from torch._subclasses import FakeTensorMode
 
 import losh
 from losh.networks.backbones.video_swin import WindowAttention
-from losh.networks.backbones.windows import grouped_windows
+from losh.networks.backbones.windows import window_tokens
 
 PAGE = (ROOT / "docs/reference/python.md").read_text("utf-8")
 _, EXPORT, ATTENTION = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
@@ -26,7 +26,7 @@ def project(base, **changes):
     values = tiny_raw({"tiny": {"kind": "a2d_sentences"}}, **changes)
     Path("params.yaml").write_text(json.dumps(values))
     losh.save_network(losh.build_network(losh.load_params()), "data/model/model.safetensors")
-    grouped_windows.kept.cache_clear()  # as in a new process
+    window_tokens.kept.clear()  # as in a new process
 
 
 @pytest.fixture(autouse=True)
@@ -54,15 +54,15 @@ def test_a_network_just_loaded_exports_and_predicts_afterwards(base):
 @pytest.mark.parametrize("way", ["fake", "jit"])
 def test_no_tracer_leaves_anything_in_the_cache(way):
     layer, x = WindowAttention(4, 2, (2, 2, 2), (1, 1, 1)), torch.randn(1, 3, 3, 3, 4)
-    grouped_windows.kept.cache_clear()
+    window_tokens.kept.clear()
     if way == "fake":
         with FakeTensorMode(allow_non_fake_inputs=True):
             layer(x)
     else:
         with suppress(Exception):  # the manual does not promise it
             torch.jit.trace(layer, x, check_trace=False)
-    assert not grouped_windows.kept.cache_info().currsize
-    assert type(layer(x)) is torch.Tensor and grouped_windows.kept.cache_info().currsize
+    assert not window_tokens.kept
+    assert type(layer(x)) is torch.Tensor and window_tokens.kept
 
 
 @pytest.mark.parametrize(
@@ -94,7 +94,7 @@ def test_a_network_compiles_as_one_graph_and_gives_the_masks_and_gradients_of_th
     frames = torch.randint(256, (4, 48, 64, 3), dtype=torch.uint8)
     inputs = make.collate([make(frames, "a star is going up", frames[..., 0] > 9, short="a star")])
     torch.compiler.reset()
-    grouped_windows.kept.cache_clear()
+    window_tokens.kept.clear()
     found = []
     for module in (torch.compile(network, backend="eager", fullgraph=True), network):
         network.zero_grad()

@@ -4,37 +4,43 @@ Making them in each step would cost a GPU a launch or an upload each. Never chan
 """
 
 from collections.abc import Callable, Hashable, Sequence
-from functools import lru_cache, wraps
+from functools import wraps
 from typing import Any
 
 import torch
 from torch import Tensor
 
+MOST_BYTES = 2**29
+"""That one function keeps. ReferFormer's random sizes need about half of them."""
+_LEAST_BYTES = 2**17
+"""That a result counts as, which limits their number."""
 
-def kept_by_shape[Result](
-    size: int = 256,
-) -> Callable[[Callable[..., Result]], Callable[..., Result]]:
-    """Keep the last `size` results of `make(device, *shapes)`; call it as `make(like, *shapes)`.
 
-    `like` is any tensor of that device. Beside a tracer's stand-in, nothing is kept. The cache is
-    the function's attribute `kept`.
+def kept_by_shape[Result](make: Callable[..., Result]) -> Callable[..., Result]:
+    """Keep the latest results of `make(device, *shapes)`; call it as `make(like, *shapes)`.
+
+    `like` is any tensor of that device. Beside a tracer's stand-in, nothing is kept. The results
+    and their bytes are in the function's attribute `kept`.
     """
+    kept: dict[Hashable, tuple[Result, int]] = {}
 
-    def decorate(make: Callable[..., Result]) -> Callable[..., Result]:
-        @lru_cache(size)
-        @torch.inference_mode(False)  # training cannot use a tensor made in inference mode
-        def made(device: torch.device, *shapes: Hashable) -> Result:
-            with torch.autocast(device.type, enabled=False):
-                return make(device, *shapes)
+    @wraps(make)
+    def find(like: Tensor, *shapes: Hashable) -> Result:
+        if is_traced(like):
+            return make(like.device, *shapes)
+        if found := kept.get(key := (like.device, shapes)):
+            return found[0]
+        # Training cannot use a tensor made in inference mode.
+        with torch.inference_mode(False), torch.autocast(like.device.type, enabled=False):
+            result = make(like.device, *shapes)
+        parts = result if isinstance(result, tuple) else (result,)
+        kept[key] = result, max(_LEAST_BYTES, sum(getattr(x, "nbytes", 0) for x in parts))
+        while len(kept) > 1 and sum(size for _, size in [*kept.values()]) > MOST_BYTES:
+            kept.pop(next(iter(kept)), None)
+        return result
 
-        @wraps(make)
-        def kept(like: Tensor, *shapes: Hashable) -> Result:
-            return (make if is_traced(like) else made)(like.device, *shapes)
-
-        vars(kept)["kept"] = made
-        return kept
-
-    return decorate
+    vars(find)["kept"] = kept
+    return find
 
 
 def is_traced(x: Tensor) -> bool:
@@ -48,6 +54,6 @@ def tensor_like(values: Sequence[Any], like: Tensor, dtype: torch.dtype | None =
     return _tensor(like, tuple(values), dtype or like.dtype)
 
 
-@kept_by_shape(4096)
+@kept_by_shape
 def _tensor(device: torch.device, values: tuple[Any, ...], dtype: torch.dtype) -> Tensor:
     return torch.tensor(values, dtype=dtype).to(device, non_blocking=True)

@@ -40,7 +40,7 @@ def theirs(attention: WindowAttention) -> ShiftedWindowAttention3d:
 
 
 # Size, window, shift: whole windows; time clamped; height and width clamped; padding that begins
-# before the last window; everything clamped; one token.
+# before the last window; everything clamped; one token; many windows, shifted and not.
 CASES = [
     ((4, 6, 8), (2, 3, 4), (1, 1, 2)),
     ((4, 5, 7), (2, 3, 4), (0, 0, 0)),
@@ -49,6 +49,8 @@ CASES = [
     ((5, 7, 9), (4, 3, 4), (2, 1, 2)),
     ((3, 2, 5), (4, 3, 6), (2, 1, 3)),
     ((1, 1, 1), (2, 3, 3), (1, 1, 1)),
+    ((9, 13, 18), (2, 3, 4), (1, 1, 2)),
+    ((2, 17, 15), (4, 4, 3), (0, 0, 0)),
 ]
 
 

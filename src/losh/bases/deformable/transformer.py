@@ -35,7 +35,7 @@ def valid_parts(pad: Tensor, shapes: Sequence[tuple[int, int]]) -> Tensor:
     return valid.masked_fill(valid == 0, 1)
 
 
-@kept_by_shape()
+@kept_by_shape
 def _edges(device: torch.device, shapes: tuple[tuple[int, int], ...]) -> tuple[Tensor, Tensor]:
     """Return each level's first row and first column, bool [levels, 2, S], and their lengths."""
     level, centres = _cells(torch.empty(0, device=device), shapes)
@@ -44,7 +44,7 @@ def _edges(device: torch.device, shapes: tuple[tuple[int, int], ...]) -> tuple[T
     return on_edges, on_edges.sum(2)
 
 
-@kept_by_shape()
+@kept_by_shape
 def _cells(device: torch.device, shapes: tuple[tuple[int, int], ...]) -> tuple[Tensor, Tensor]:
     """Return each cell's level, long [S], and its centre (x, y) there in cells, [S, 2]."""
     grids = [torch.cartesian_prod(*(torch.arange(n, device=device) for n in x)) for x in shapes]

@@ -89,7 +89,7 @@ class MaskDecoder(nn.Module):
         return Decoded(masks, score, pointer, states[1][:, 0, at])
 
 
-@kept_by_shape(16)
+@kept_by_shape
 def _centres(device: torch.device, height: int, width: int) -> Tensor:
     """Return (x, y) of each cell's centre as parts of the map, [h w, 2]."""
     rows, columns = ((torch.arange(n, device=device) + 0.5) / n for n in (height, width))

@@ -118,7 +118,7 @@ def _mix(q: Tensor, k: Tensor, v: Tensor) -> Tensor:
     return (torch.stack(weights).softmax(0) * torch.stack(parts)).sum(0)
 
 
-@kept_by_shape(16)
+@kept_by_shape
 def _codes(
     device: torch.device, channels: int, height: int, width: int, narrow: int
 ) -> tuple[Tensor, Tensor, Tensor]:

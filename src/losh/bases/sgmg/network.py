@@ -168,7 +168,7 @@ def summed(levels: Sequence[Tensor]) -> Tensor:
     return total.to(levels[0].dtype)
 
 
-@kept_by_shape()
+@kept_by_shape
 def _bicubic(device: torch.device, old: int, new: int, dtype: torch.dtype) -> Tensor:
     """Return the matrix [new, old] that resizes one axis."""
     identity = torch.eye(old, dtype=dtype, device=device)[None, None]
@@ -195,7 +195,7 @@ SIGMA = 7.0
 """Width of the Gaussian in cells of the finest level; published."""
 
 
-@kept_by_shape()
+@kept_by_shape
 def gaussian(device: torch.device, shape: tuple[int, int]) -> Tensor:
     """Make the Gaussian [1, 1, h, w], 1 at (h // 2, w // 2).
 
@@ -250,7 +250,7 @@ class LowFrequencyModulation(nn.Module):
             return x + torch.fft.ifft2(torch.complex(real, imaginary)).real, damping
 
 
-@kept_by_shape()
+@kept_by_shape
 def _tap_means(device: torch.device, side: int) -> Tensor:
     """Return the matrix [3, side] that averages what each tap of an unpadded convolution reads."""
     cells = torch.arange(side, device=device) - torch.arange(3, device=device)[:, None]

@@ -22,7 +22,7 @@ from torchvision.models.video.swin_transformer import PatchEmbed3d
 
 from losh.core.params import BackboneParams
 from losh.networks.backbones.backbone import Backbone, MotionBranch
-from losh.networks.backbones.windows import Size3, displacements, grouped_windows
+from losh.networks.backbones.windows import Size3, bias_columns, displacements, window_tokens
 
 MASKED = -1000.0
 """Logit of two tokens of different regions. The published -100 gives denormals, slow on a CPU."""
@@ -46,9 +46,9 @@ class WindowAttention(nn.Module):
         shape = *x.shape[1:4], *self.window, *self.shift
         # Padding follows the norm: a padded token is zeros, so its key and value are the biases.
         tokens = F.pad(x.flatten(1, 3), (0, 0, 0, 1))
-        order, places, columns, of_padded, asking, kinds = grouped_windows(tokens, shape)
+        order, places, kinds = window_tokens(tokens, shape)
         qkv = self.qkv(tokens.index_select(1, order)).split([m * n for m, n in kinds], 1)
-        bias = self._bias(columns, of_padded, asking, sum(n for _, n in kinds)).to(qkv[0].dtype)
+        bias = self._bias(x, shape, sum(n for _, n in kinds)).to(qkv[0].dtype)
         biases, parts = bias.split([n * n for _, n in kinds], 1), []
         for part, bias, (m, n) in zip(qkv, biases, kinds, strict=True):
             heads = part.unflatten(1, (m, n)).unflatten(3, (3, self.num_heads, -1))
@@ -57,9 +57,10 @@ class WindowAttention(nn.Module):
             parts.append(attended.transpose(1, 2).reshape(len(x), m * n, -1))
         return self.proj(torch.cat(parts, 1).index_select(1, places)).view(x.shape)
 
-    def _bias(self, columns: Tensor, of_padded: Tensor, asking: Tensor, queries: int) -> Tensor:
-        """Return the bias of all kinds' pairs of cells, [h, .]; see `grouped_windows`."""
+    def _bias(self, like: Tensor, shape: tuple[int, ...], queries: int) -> Tensor:
+        """Return the bias of all kinds' pairs of cells, [h, .]; see `bias_columns`."""
         table = self.relative_position_bias_table.t()
+        columns, of_padded, asking = bias_columns(like, shape)
         # logsumexp over the padded keys, with one exponential for each entry of the table.
         largest = table.detach().amax(1, keepdim=True)
         # With one index for all heads, `gather` is several times faster than indexing.
@@ -74,7 +75,8 @@ class WindowAttention(nn.Module):
 def _biased_attention(q: Tensor, k: Tensor, v: Tensor, bias: Tensor) -> Tensor:
     """`scaled_dot_product_attention` with a finite bias."""
     if not (bias.requires_grad and q.is_cpu and q.dtype == torch.float32):
-        return F.scaled_dot_product_attention(q, k, v, attn_mask=bias)
+        # A copy: CUDA's kernel needs an aligned address, which a part of a tensor may lack.
+        return F.scaled_dot_product_attention(q, k, v, attn_mask=bias.clone())
     # PyTorch's own steps for a trained bias on a CPU, without its search for rows of only -inf.
     return ((q * q.shape[-1] ** -0.5) @ k.mT).add_(bias).softmax(-1) @ v
 

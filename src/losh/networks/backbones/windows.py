@@ -5,10 +5,12 @@ and number L stands for a padded one. There are M windows of N cells, and R disp
 """
 
 import math
+from collections.abc import Iterator
 from itertools import batched
 
 import numpy as np
 import torch
+from torch import Tensor
 
 from losh.networks.constants import kept_by_shape
 from losh.networks.losh.structures import copy_to
@@ -27,65 +29,77 @@ def relative_positions(window: tuple[int, ...]) -> np.ndarray:
     return places[:, None] - places + displacements(window) // 2
 
 
-def _windows(shape: tuple[int, ...]) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
-    """Pad a map to whole windows, roll it by minus the shift, and cut it.
+def _kinds(shape: tuple[int, ...]) -> Iterator[tuple[np.ndarray, np.ndarray, np.ndarray]]:
+    """Pad a map to whole windows, roll it by minus the shift, cut it, and group equal windows.
 
     An axis of one window is neither padded nor rolled.
 
-    Returns:
-        Each cell's token and region, [M, N] twice; only cells of one region see each other. And
-        the bias table's rows, [N, N].
+    Yields:
+        A kind's tokens [M, N]; the regions of its cells [N], of which only equal ones see each
+        other; and the cells that are computed: the real ones, and the first padded one.
     """
     size, window, shift = batched(shape, 3, strict=True)
-    tokens, regions, real = np.zeros((), int), np.zeros((), int), np.ones((), bool)
+    tokens, regions, real = np.zeros((), np.int32), np.zeros((), np.int8), np.ones((), bool)
     for axis, (length, reach, step) in enumerate(zip(size, window, shift, strict=True)):
         reach, step = (reach, step) if length > reach else (length, 0)
         whole, view = length + -length % reach, [1] * 6
         view[axis], view[axis + 3] = -1, reach
-        cells = ((np.arange(whole) + step) % whole).reshape(view)
+        cells = ((np.arange(whole, dtype=np.int32) + step) % whole).reshape(view)
         tokens, regions = tokens * length + cells, 2 * regions + (cells < step)
         real = real & (cells < length)
-    count = math.prod(tokens.shape[3:])
-    # The corner of the full window's index: where height or width is clamped, cells get the
-    # coordinates of other cells. The published weights were trained so.
-    index = relative_positions(window)[:count, :count]
     tokens = np.where(real, tokens, math.prod(size))
-    return tokens.reshape(-1, count), regions.reshape(-1, count), index
-
-
-@kept_by_shape(64)
-@torch.compiler.assume_constant_result
-def grouped_windows(device: torch.device, shape: tuple[int, ...]) -> tuple:
-    """Group the windows by kind, and give each its real cells and at most one padded one.
-
-    The padded key's bias stands for all of a window's, and so is one more column of the table for
-    each query. Column R is for tokens of two regions.
-
-    Returns:
-        Long tensors: the tokens, window by window; the place of each of the L among them; the
-        table's column for each pair of cells, kind by kind; and the column and the query of each
-        padded key. Then the windows and the cells of each kind.
-    """
-    # In NumPy, so that an export gets constants, and no shapes that depend on a tensor's values.
-    tokens, regions, index = _windows(shape)
-    padded, apart = math.prod(shape[:3]), displacements(shape[3:6])
+    tokens, regions, real = (x.reshape(-1, x[0, 0, 0].size) for x in (tokens, regions, real))
     windows: dict[bytes, list[int]] = {}
-    for number, kind in enumerate(2 * regions + (tokens == padded)):
+    for number, kind in enumerate(2 * regions + real):
         windows.setdefault(kind.tobytes(), []).append(number)
-    order, columns, padded_columns, padded_queries, kinds, queries = [], [], [], [], [], 0
     for numbers in windows.values():
-        region, real = regions[numbers[0]], tokens[numbers[0]] < padded
-        cells = np.flatnonzero(real)
-        cells = cells if real.all() else np.append(cells, real.argmin())
-        seen = np.where(region[cells, None] == region, index[cells], apart)
+        is_real = real[numbers[0]]
+        computed = np.append(np.flatnonzero(is_real), np.flatnonzero(~is_real)[:1])
+        yield tokens[numbers], regions[numbers[0]], computed
+
+
+# Both are made in NumPy, so that an export gets constants, and no shapes that depend on values.
+@kept_by_shape
+@torch.compiler.assume_constant_result
+def window_tokens(device: torch.device, shape: tuple[int, ...]) -> tuple:
+    """Return the computed cells' tokens, window by window, and the place of each of the L there.
+
+    Then, for each kind, the number of its windows and of their computed cells.
+    """
+    parts = [tokens[:, computed] for tokens, _, computed in _kinds(shape)]
+    order = np.concatenate([part.flatten() for part in parts])
+    places = np.empty(math.prod(shape[:3]) + 1, np.int32)
+    places[order] = np.arange(len(order))
+    tables = (copy_to(torch.from_numpy(x), device) for x in (order, places[:-1]))
+    return *tables, tuple(part.shape for part in parts)
+
+
+def bias_columns(like: Tensor, shape: tuple[int, ...]) -> list[Tensor]:
+    """Return the bias table's column for each pair of computed cells, kind by kind.
+
+    Column R is for two regions. The padded key's bias stands for all of a window's, and so is one
+    more column for each query. The column and the query of each padded key come second and third.
+    """
+    # More than three windows along an axis bring no new kind.
+    sides = zip(shape[:3], shape[3:6], strict=True)
+    size = [min(length, 2 * reach + 1 + (length - 1) % reach) for length, reach in sides]
+    return [x.long() for x in _bias_columns(like, (*size, *shape[3:]))]
+
+
+@kept_by_shape
+@torch.compiler.assume_constant_result
+def _bias_columns(device: torch.device, shape: tuple[int, ...]) -> tuple[Tensor, ...]:
+    index, apart = relative_positions(shape[3:6]), displacements(shape[3:6])
+    parts, first = [], 0
+    for tokens, region, cells in _kinds(shape):
+        real = tokens[0] < math.prod(shape[:3])
+        # The corner of the full window's index: where height or width is clamped, cells get the
+        # coordinates of other cells. The published weights were trained so.
+        seen = np.where(region[cells, None] == region, index[cells, : len(region)], apart)
         query, key = np.nonzero((seen < apart) & ~real)
-        own = np.where(real[cells], seen[:, cells], apart + 1 + queries + np.c_[: len(cells)])
-        order.append(tokens[numbers][:, cells].flatten())
-        columns.append(own.flatten())
-        padded_columns.append(seen[query, key])
-        padded_queries.append(queries + query)
-        kinds.append((len(numbers), len(cells)))
-        queries += len(cells)
-    flat = [np.concatenate(x) for x in (order, columns, padded_columns, padded_queries)]
-    flat.insert(1, flat[0].argsort()[:padded])
-    return *(copy_to(torch.from_numpy(x), device) for x in flat), tuple(kinds)
+        own = np.where(real[cells], seen[:, cells], apart + 1 + first + np.c_[: len(cells)])
+        parts.append((own.flatten(), seen[query, key], first + query))
+        first += len(cells)
+    dtype = np.int16 if apart + first < 2**15 else np.int32  # hundreds of these may be kept
+    tables = (np.concatenate(x).astype(dtype) for x in zip(*parts, strict=True))
+    return tuple(copy_to(torch.from_numpy(x), device) for x in tables)

@@ -219,7 +219,7 @@ def text_position(pad: Tensor, channels: int) -> Tensor:
     return waves[:, :, 0].transpose(1, 2)
 
 
-@kept_by_shape()
+@kept_by_shape
 def _wavelengths(device: torch.device, channels: int) -> Tensor:
     """Return the wavelength of each channel; a sine and the cosine after it share one."""
     step = torch.arange(channels, dtype=torch.float32, device=device)

@@ -79,7 +79,7 @@ class _WindowAttention(_Attention):
         return self.proj(read.index_select(0, places)).view(hidden_states.shape)
 
 
-@kept_by_shape(16)
+@kept_by_shape
 def _window_rows(
     device: torch.device, count: int, height: int, width: int, n: int
 ) -> tuple[Tensor, Tensor]:
