@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from losh.video_tool.predict.settings import Settings
     from losh.video_tool.pretrained.prompts import Prompt
 
-__version__ = "0.20.0"
+__version__ = "0.21.0"
 __all__ = [
     "ClipMaker",
     "Criterion",
