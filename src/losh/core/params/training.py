@@ -286,8 +286,8 @@ class TrainParams(Section):
     checkpoint_blocks: bool = False
     """Gradient checkpointing in backbone and encoder: less memory, more time, same result."""
     compile: bool = False
-    """On a GPU, compile the repeated blocks and the mask losses. That takes minutes at the start;
-    `losh doctor --gpu` shows whether it pays."""
+    """On a GPU, compile the repeated blocks and the mask losses. Dropout then draws
+    otherwise; `losh doctor --gpu` shows whether it pays."""
     seed: Seed
     """Seed of weights, order, augmentation and dropout."""
     validation_fraction: float = Field(ge=0, le=0.5)
