@@ -107,8 +107,8 @@ losh_(referformer|sgmg): {train.augmentation.reach: 1}
   model.backbone.checkpoint: torchvision
 (referformer|sgmg)_refer.*scratch: {train.epochs: 10, train.milestones: [6, 8]}
 referformer:
-  train.tf32: false # V100
-  evaluate.tf32: false
+  train.tf32: convolutions # the release leaves it to PyTorch; its V100s had none
+  evaluate.tf32: convolutions
   model.base: referformer
   BASE: {mask_layers: 3, mask_channels: 8}
   train: {learning_rate: 1e-4, backbone_learning_rate: 5e-5, batch_size: 8}

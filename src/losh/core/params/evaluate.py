@@ -41,7 +41,7 @@ class EvaluateParams(Section):
     precision: Precision
     """As train.precision. Published: fp32"""
     tf32: TF32 = False
-    """As train.tf32. Published: true (MTTR, SgMg, LoSh), false (ReferFormer)"""
+    """As train.tf32. Published: true; convolutions (ReferFormer)"""
     batch_size: BatchSize
     """Clips per batch. Published: 3"""
     order: Literal["window", "file"]

@@ -277,7 +277,7 @@ class TrainParams(Section):
     """auto: on CUDA bf16 if the GPU has it, else fp16; fp32 elsewhere. Published: fp16"""
     tf32: TF32 = False
     """Where NVIDIA GPUs may use TF32. false: nowhere; convolutions: only there, as PyTorch does by
-    default; true: also in matrix products. Published: true (MTTR, SgMg, LoSh), false (ReferFormer)
+    default; true: also in matrix products. Published: true; convolutions (ReferFormer)
     """
     cache_features: bool = True
     """Compute the features of dinov2 or siglip once; false allows augmentation."""
