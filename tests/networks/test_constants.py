@@ -30,6 +30,6 @@ def test_the_windows_of_all_of_referformers_random_sizes_stay():
         shape = 5, height // stride, width // stride, 8, 7, 7, 4 * shifted, *[3 * shifted] * 2
         windows.window_tokens(LIKE, shape), windows.bias_columns(LIKE, shape)
     sizes = [sum(size for _, size in function.kept.values()) for function in functions]
-    assert len(windows.window_tokens.kept) > 1000 and max(sizes) < 0.9 * constants.MOST_BYTES
+    assert len(windows.window_tokens.kept) > 1000 and sum(sizes) < 0.4e9 < constants.MOST_BYTES
     for function in functions:
         function.kept.clear()

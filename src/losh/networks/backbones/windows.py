@@ -47,8 +47,9 @@ def _kinds(shape: tuple[int, ...]) -> Iterator[tuple[np.ndarray, np.ndarray, np.
         cells = ((np.arange(whole, dtype=np.int32) + step) % whole).reshape(view)
         tokens, regions = tokens * length + cells, 2 * regions + (cells < step)
         real = real & (cells < length)
-    tokens = np.where(real, tokens, math.prod(size))
-    tokens, regions, real = (x.reshape(-1, x[0, 0, 0].size) for x in (tokens, regions, real))
+    flat = -1, math.prod(tokens.shape[3:])
+    tokens = np.where(real, tokens, math.prod(size)).reshape(flat)
+    regions, real = regions.reshape(flat), real.reshape(flat)
     windows: dict[bytes, list[int]] = {}
     for number, kind in enumerate(2 * regions + real):
         windows.setdefault(kind.tobytes(), []).append(number)
