@@ -45,7 +45,7 @@ QUANTUM = 1 / 64
 _VIDEOS_OF_A_GPU = 32
 """Videos that a GPU's process takes at once: it idles before the first and after the last."""
 _THREADS = 6
-"""Most that decode for a GPU, and most that pack. For an H200 each job needs two or three."""
+"""Most that decode for a GPU, and most that pack."""
 
 
 def compute_flow(

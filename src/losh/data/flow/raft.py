@@ -24,7 +24,7 @@ EMBEDDED = {"raft_small": Path(__file__).parent / "weights" / "raft_small" / "mo
 SMALLEST_SIDE = 128  # px: 4 pyramid levels of 1/8 cells, and the sampler divides by (cells - 1)
 STRIDE = 8
 _FILLING_CELLS = 2**17
-"""Of a GPU's batch. An iteration then takes far longer than its launches, even on an H200."""
+"""Of a GPU's batch. By an estimate, an iteration then takes far longer than its launches."""
 _CELL_BYTES = 40_000
 """What the encoders or the iterations need for a cell, besides its correlations."""
 
