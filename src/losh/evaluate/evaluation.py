@@ -26,6 +26,7 @@ from losh.core.stage.entry import scratch_of
 from losh.errors import UserError
 from losh.evaluate.cases import samples_of_strips
 from losh.evaluate.given_masks import GivenMasks
+from losh.evaluate.learnt import learnt_videos, without_videos
 from losh.evaluate.main_scores import GIVEN, READ_AS
 from losh.evaluate.mask_files import MASKS_ZIP, merge_submissions
 from losh.evaluate.masks import KeptMasks
@@ -105,10 +106,12 @@ def evaluate(
         if not (given := config_of(path).get(GIVEN_MASKS, {})):
             path = _file_of_epoch(path, params.epoch)
         file = ModelFile.of(path)
+        data, marks = without_videos(data, learnt_videos(data, file.config))
         zero_shot = zero_shot or ZeroShotParams()
         job = Job(file, params, data.store, root, processes.device, zero_shot, scratch, code=code)
         request = Request(job, start, has_others, keeps, given.get("whole_videos", False))
         setup, result = kind_of(path).part("scorer", score_model)(data, request)
+        result.metrics |= marks
         return write_result(setup, result, metrics) if processes.is_main else {}
     finally:
         distributed.stop()

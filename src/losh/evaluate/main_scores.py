@@ -18,7 +18,8 @@ SUBSET, GIVEN, VARIANT, LOWERED = "subset", "given_masks", "scored_with", "out_o
 GAPS, ASSUMED, NO_OBJECT = "missing_masks", "assumes", "without_object"
 PUBLISHED, MODEL_LABELS, REFUSED = "beside_published", "model_labelled", "refused"
 SUBMISSION, READ_AS = "submission", "read_as"
-LEARNT_VIDEOS, NOT_AS_RUN = "learnt_videos", "not_as_run"
+LEARNT_VIDEOS, ONLY_LEARNT = "learnt_videos", "only_learnt_videos"
+NOT_AS_RUN = "not_as_run"
 """Only in the tables of `losh score`."""
 SCORED = "scored_samples"
 """Split -> the name of its scored samples, made by `losh.data.sample_digest`."""
@@ -31,6 +32,7 @@ MARKS = {
     GIVEN: "are those of the masks in {}; no model was run",
     READ_AS: "rest on how the files were read: {}",
     LEARNT_VIDEOS: "leave out {}",
+    ONLY_LEARNT: "are no test: the model was trained on {}",
     NOT_AS_RUN: "may differ from the run's own: {}",
     VARIANT: "are of {}",
     LOWERED: "can differ on a larger device: {}",

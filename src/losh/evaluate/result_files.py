@@ -42,6 +42,7 @@ def scores_of(setup: Setup, result: Result) -> dict[str, Any]:
     for why in result.skipped[:10]:
         print(f"skipped: {why}")
     count = sum(row.overlap is not None for row in result.rows)
+    result.metrics[SCORED] = _name_scored(setup.store, result.rows)
     scores: dict[str, Any] = result.metrics | {"samples": count, "skipped": len(result.skipped)}
     scores |= _marks(setup, result.rows) | subset_marks(setup, result)
     as_in_papers = scores.get("davis_unsupervised", {}).get("mean", scores)
@@ -61,7 +62,6 @@ def write_result(setup: Setup, result: Result, metrics: Path) -> dict[str, Any]:
     """Write the scores, tables, plots and pictures of a dataset; return the scores."""
     name, scores = setup.name, scores_of(setup, result)
     overlaps = [row.overlap for row in result.rows if row.overlap is not None]
-    scores[SCORED] = _name_scored(setup.store, result.rows)
     table = setup.out / "expressions.csv"
     write_rows(table, result.rows)
     found = score_intervals(read_table(table), pd.json_normalize(scores).columns)

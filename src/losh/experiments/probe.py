@@ -22,7 +22,7 @@ from losh.errors import UserError
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.evaluate.result_files import rounded
 from losh.experiments.action_swaps import Swap, swap_of
-from losh.experiments.model_file import revision_model
+from losh.experiments.model_file import revision_model, run_named
 from losh.inference.factory import make_segmenter
 from losh.inference.options import Options
 from losh.inference.segmenter import SampleSet, Segmenter
@@ -136,7 +136,8 @@ def _model_file(model: str, folder: Path) -> Path:
     """Return a model's file; that of an experiment or commit is put into `folder`."""
     if is_file(Path(model)):
         return Path(model)
-    if (file := revision_model(model, folder / DEFAULT_MODEL.name)) is None:
+    run = run_named(model)
+    if not (run and (file := revision_model(run.commit, folder / DEFAULT_MODEL.name))):
         raise UserError(
             f"{model} is not a model file, nor an experiment or commit whose model is here",
             f"`dvc exp show` lists experiments; the workspace's model is {DEFAULT_MODEL}",

@@ -22,6 +22,7 @@ from losh.errors import UserError
 from losh.evaluate.bootstrap import SAMPLE, read_table
 from losh.evaluate.main_scores import MARKS, main_score
 from losh.experiments.identity import Origin
+from losh.experiments.model_file import run_named
 from losh.experiments.references import project_prefix, references
 from losh.report.comparability import RunData
 from losh.report.earlier import LISTS, ComparedRun
@@ -103,10 +104,10 @@ def read_experiments(all_commits: bool = False) -> list[Experiment]:
 
 
 def find_run(name: str) -> ComparedRun:
-    """Find the commit or experiment with that name. As in DVC, git's names come first.
+    """Find the commit or experiment with that name.
 
     Raises:
-        UserError: nothing has that name, or there is no git repository.
+        UserError: nothing has that name, there is no git repository, or see `run_named`.
     """
     root = Path()
     if git(root, "rev-parse", "--git-dir") is None:
@@ -114,17 +115,8 @@ def find_run(name: str) -> ComparedRun:
             f"{root.absolute()} is not in a git repository, or git is missing",
             "Scores to compare with come from git: work in a clone",
         )
-    # No name begins with a dash: git would take it for an option.
-    if name and not name.startswith("-"):
-        commit = git(root, "rev-parse", "--verify", "--quiet", f"{name}^{{commit}}")
-        if commit:
-            return ComparedRun(name, commit.strip())
-        head = (git(root, "rev-parse", "HEAD") or "").strip()
-        # Each commit may have one: the current commit's comes first, and then the newest.
-        for experiment in sorted(references(root), key=lambda one: one.start != head):
-            if experiment.name == name:
-                short = git(root, "rev-parse", "--short", experiment.start)
-                return ComparedRun(name, experiment.commit, (short or experiment.start[:7]).strip())
+    if run := run_named(name):
+        return run
     raise UserError(f"no commit, branch, tag or experiment is called {name!r}", LISTS)
 
 
@@ -134,6 +126,8 @@ def read_named(names: Sequence[str]) -> list[Experiment]:
     Raises:
         UserError: nothing has such a name, or DVC cannot show it.
     """
+    if "workspace" in names and (run := run_named("workspace")):
+        raise UserError("a run is called workspace too", f"Name it {run.commit[:8]}, or rename it")
     revs = [name if name == "workspace" else find_run(name).commit for name in names]
     shown = {one["rev"]: one for one in _shown({*revs} - {"workspace"})}
     runs = []

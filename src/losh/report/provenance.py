@@ -46,7 +46,7 @@ class Provenance:
         if stage not in self.stages:
             return f"{stage} has not run" if "train" in self.stages else ""
         scores = (text_at(self.commit, path, self.root) or "").encode()
-        if md5_of(scores) != self._digest(path):
+        if md5_of(scores) != self.digest(path):
             return f"{path} is not the file that dvc.lock records"
         return next(self._faults(stage, dataset, set()), "")
 
@@ -56,8 +56,13 @@ class Provenance:
 
     def result(self, dataset: str) -> tuple[str, str] | None:
         """Return the digests of the model and of a dataset's scores; None if one is unknown."""
-        model, scores = self._digest(MODEL), self._digest(scores_file(dataset))
+        model, scores = self.digest(MODEL), self.digest(scores_file(dataset))
         return (model, scores) if model and scores else None
+
+    def outputs(self) -> tuple[str | None, ...]:
+        """Return the digests of the model and of the scores of all datasets in the parameters."""
+        paths = MODEL, *map(scores_file, sorted(self.params.get("datasets") or ()))
+        return tuple(map(self.digest, paths)) if self.digest(MODEL) else ()
 
     def inputs(self) -> dict[str, Any]:
         """Return each stage's command, parameters and the hashes of what no processor changes."""
@@ -110,7 +115,8 @@ class Provenance:
             if parts[0] != "datasets" or len(parts) == 1 or parts[1] in used:
                 yield key
 
-    def _digest(self, path: str) -> str | None:
+    def digest(self, path: str) -> str | None:
+        """Return DVC's hash of an output; None if no stage has recorded it."""
         return self.outs[path][1] if path in self.outs else None
 
 

@@ -143,8 +143,7 @@ def cache_key(
     for dep in sorted(set(entry.deps) - set(deps)) if stage in _PER_ITEM else ():
         files |= {f"{dep}/{name}": one for name, one in added_digests(Path(dep)).items()}
     if only is not None:
-        used = {*only, *Imports().follow_sections(listed).in_package()}
-        unused = code.digests(f"{SOURCE}/{one}" for one in code.imports.in_package() - used)
+        unused = code.package_code_beyond({*only, *Imports().follow_sections(listed).in_package()})
         files = {name: one for name, one in files.items() if name not in unused or held(name, deps)}
     keys = (key for key in entry.params if key not in _PER_ITEM.get(stage, ()))
     params = {key: value for key in keys if (value := value_at(values, key)) is not ABSENT}
@@ -197,8 +196,9 @@ class StageCode:
         # And masks outlast an edit of the scoring.
         version = "all" if stage == "compute_features" else fingerprint(self._decisive(bases))
         self.record = resolve_in_repo(SCRATCH / "loaded") / stage / version
+        self._bases = [*bases, *self.other_bases]
         if self.other_bases:
-            self.imports.follow_stage(script, [*bases, *self.other_bases])
+            self.imports.follow_stage(script, self._bases)
 
     @classmethod
     def as_checked(cls, stage: str, sections: dict[str, Any]) -> "StageCode":
@@ -225,15 +225,27 @@ class StageCode:
         read = {name: now for name, _, now in self._recorded() if name in unlisted}
         return read | self._listed(self.code_deps()) | self._imported() | self.reporting()
 
+    def digest_for_dvc(self) -> dict[str, Any]:
+        """Return what data/code/STAGE.json is to hold; for evaluate also without the scoring."""
+        files = self.for_dvc()
+        content: dict[str, Any] = {"code": fingerprint(files)}
+        if self.stage == "evaluate":
+            scoring = self.package_code_beyond(prediction_code(self._bases))
+            content["masks"] = fingerprint({n: x for n, x in files.items() if n not in scoring})
+        return content | ({"other_bases": self.other_bases} if self.other_bases else {})
+
+    def package_code_beyond(self, used: Collection[str]) -> Collection[str]:
+        """Return the package's imported files but these, which are named as by `in_package`."""
+        return self.digests(f"{SOURCE}/{one}" for one in self.imports.in_package() - {*used}).keys()
+
     def write_digest(self, folder: Path = Path(CODE_DIGESTS), must_run: bool = False) -> None:
         """Write the dep by which DVC sees a change of `for_dvc`.
 
         Args:
             must_run: write one that no run has had. The stage writes the true one at its end.
         """
-        content = {"code": str(time.time_ns()) if must_run else fingerprint(self.for_dvc())}
-        others = {"other_bases": self.other_bases} if self.other_bases else {}
-        write_json(folder / f"{self.stage}.json", content | others, if_changed=True)
+        content = self.digest_for_dvc() | ({"code": str(time.time_ns())} if must_run else {})
+        write_json(folder / f"{self.stage}.json", content, if_changed=True)
 
     def unlisted(self, deps: list[str]) -> list[str]:
         """Return what the stage was seen to read, and what these deps do not hold."""
@@ -339,14 +351,19 @@ class StageCode:
         return path.removeprefix(f"{self._folder}/").removeprefix(f"{layout.ROOT}/")
 
     def path_of(self, name: str) -> Path:
-        """Undo `name_of`; the package may be installed elsewhere."""
-        # A folder without a dvc.yaml runs the package's code, but on files of its own.
-        folder = self._folder if name.startswith(("src/", "stages/")) else Path.cwd()
-        if (path := folder / name).exists():
-            return path
-        if name.startswith((f"{SOURCE}/", "stages/")):
-            return layout.code_path(layout.ROOT, name)
-        return resolve_in_repo(Path(name))
+        """Undo `name_of`."""
+        return path_of(name, self._folder)
+
+
+def path_of(name: str, workflow: Path | None = None) -> Path:
+    """Return the file that dvc.yaml calls so; the package may be installed elsewhere."""
+    # A folder without a dvc.yaml runs the package's code, but on files of its own.
+    is_code = name.startswith(("src/", "stages/"))
+    if (path := ((workflow or workflow_folder()) if is_code else Path.cwd()) / name).exists():
+        return path
+    if name.startswith((f"{SOURCE}/", "stages/")):
+        return layout.code_path(layout.ROOT, name)
+    return resolve_in_repo(Path(name))
 
 
 class Edited(UserError):

@@ -38,7 +38,16 @@ OF_A_BASE = ("train", "evaluate")
 _OF_EACH_BASE = ("__init__.py", "parameters.py", "network.py", "task.py")
 TOOL = "tool"
 """Among the bases, this name says that a stage may run the video tool."""
-PREDICT = "inference/predict.py"
+EVALUATE = "evaluate/launching.py"
+ONLY_SCORING = tuple(
+    f"evaluate/{name}.py"
+    for name in (
+        *("cases", "given_masks", "learnt", "main_scores", "mask_files", "masks", "metric_names"),
+        *("protocols", "result_files", "scored_folders", "setup", "subset", "untrained"),
+    )
+)
+"""What the evaluation imports and hands no model before its masks are made. They, and all that only
+they import, are left out of the masks' key."""
 READER = "data/datasets/reader.py"
 """It imports the other readers by their names."""
 _STRAY = re.compile(
@@ -77,9 +86,10 @@ class Imports:
             self.follow_loaders()
         return self.follow_bases(base_names).follow([script])
 
-    def follow_loaders(self) -> None:
-        """Add the code by which the video tool loads and runs its models."""
-        places = (parts["segmenter"] for parts in plugin().kinds.values())
+    def follow_loaders(self, *others: str) -> None:
+        """Add the code by which the video tool loads and runs its models, and these other parts."""
+        kinds, names = plugin().kinds.values(), ("segmenter", *others)
+        places = (parts[name] for parts in kinds for name in names if name in parts)
         files = {file for x in places for file in self._files(x.partition(":")[0], "")}
         if files:
             self._follow_tool(*map(Path, files))
@@ -208,10 +218,10 @@ def _modules_of(annotation: Any) -> set[str]:
 
 @unrecorded()  # the folders that it lists are no input of the stage
 def prediction_code(base_names: Collection[str]) -> set[str]:
-    """Return the package's code that turns models of these bases into masks, as `in_package`."""
-    imports = Imports().follow([PACKAGE / "__init__.py", PACKAGE / PREDICT])
+    """Return the package's code that holds or runs models of these bases, as `in_package`."""
+    imports = Imports(ONLY_SCORING).follow([PACKAGE / "__init__.py", PACKAGE / EVALUATE])
     if TOOL in base_names:
-        imports.follow_loaders()
+        imports.follow_loaders("scorer")
     return imports.follow_bases(base_names).in_package()
 
 

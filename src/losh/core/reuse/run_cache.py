@@ -41,7 +41,7 @@ def enter_equal_runs(stages: Iterable[StageCode]) -> None:
         digest = f"{CODE_DIGESTS}/{code.stage}.json"
         program = md5_of(Path(digest)) if Path(digest).is_file() else ""
         today = {
-            dep: _hash_of_dep(dep, files) for dep, files in code.files_of(code.code_deps()).items()
+            dep: hash_of_dep(dep, files) for dep, files in code.files_of(code.code_deps()).items()
         }
         runs = [run for lock in locks for run in lock.values()]
         for run in [*runs, *(quick_yaml(text) for text in cached if program in text)]:
@@ -68,7 +68,7 @@ def has_params(run: Run, values: dict[str, Any]) -> bool:
     return all(value_at(values, key) == then for key, then in locked_params(run).items())
 
 
-def _hash_of_dep(dep: str, files: dict[str, Path]) -> str:
+def hash_of_dep(dep: str, files: dict[str, Path]) -> str:
     """Hash a file, or a folder with these files, as DVC does."""
     if dep in files:
         return md5_of(files[dep])

@@ -117,25 +117,29 @@ class Dataset:
         with self._reading():
             return open_reader(self.raw).protocol == "a2d"
 
-    def prepare(self, frames: FramesParams, texts: ShortTextParams | Commit) -> Path:
+    def prepare(self, frames: FramesParams, texts: ShortTextParams, run: Commit | None) -> Path:
         """Store frames, masks and short texts; return the folder that stands for data/.
 
         Args:
-            texts: the section, or the run whose own code makes them.
+            run: takes its `own_steps` itself.
         """
-        rule = texts.rev if isinstance(texts, Commit) else texts.model_dump()
-        root = self.work / f"data.{fingerprint(frames.model_dump(), rule)}"
+        own = {x: run.not_restored(x) for x in run.own_steps if x != "masks"} if run else {}
+        form = fingerprint(frames.model_dump(), texts.model_dump(), own, run and run.rev)
+        root = self.work / f"data.{form}"
         shutil.rmtree(root / "frames", ignore_errors=True)  # links to the videos that are kept
-        with self._reading():
-            extract_frames(self.raw, root / "frames" / self.name, frames, root / SCRATCH)
+        if run and "frames" in own:
+            run.extract_frames(self.raw, root / "frames" / self.name, root / SCRATCH, frames)
+        else:
+            with self._reading():
+                extract_frames(self.raw, root / "frames" / self.name, frames, root / SCRATCH)
         table, out = self.raw / "expressions.csv", root / "short_text" / f"{self.name}.csv"
         inputs = [content_digest(table), _tagger_version()]
-        if not isinstance(texts, Commit):
+        if "texts" not in own:
             overrides = texts.overrides and content_digest(Path(texts.overrides))
             inputs += [overrides or "", cache_key("parse_text", self.name, _NO_MODEL).digest()]
         if not (may_reuse() and read_item(out, by_contents=True) == inputs):
-            if isinstance(texts, Commit):
-                texts.parse_text(table, out)
+            if run and "texts" in own:
+                run.parse_text(table, out)
             else:
                 parse_text(table, out, texts)
             write_item(out, inputs)

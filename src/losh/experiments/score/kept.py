@@ -1,12 +1,13 @@
 """Find the masks that the stage evaluate or `losh score` has kept of a run; no network is run."""
 
+from functools import partial
 from pathlib import Path
-from typing import NoReturn
+from typing import Any, NoReturn
 
 import pandas as pd
 
 from losh.core.media.stores import FrameStore
-from losh.core.params import FramesParams, Params, ShortTextParams
+from losh.core.params import Params
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.ranks import Rank
 from losh.core.stage.entry import scratch_of
@@ -18,7 +19,7 @@ from losh.evaluate.protocols import protocol_of
 from losh.evaluate.request import Request
 from losh.evaluate.scored_folders import scored_folder
 from losh.evaluate.setup import Setup
-from losh.experiments.score.commits import Commit
+from losh.experiments.score.commits import OWN
 from losh.experiments.score.datasets import Dataset
 from losh.experiments.score.models import find_candidate
 from losh.experiments.score.plan import plan_for
@@ -59,13 +60,19 @@ def kept_masks(
     def lacking() -> NoReturn:
         raise UserError(f"the masks of {run.name if run else 'this run'} are not kept")
 
-    def prepared(frames: FramesParams, texts: ShortTextParams | Commit) -> Path:
-        return _DATA if (frames, texts) == (params.frames, params.short_text) else lacking()
+    def prepared(*asked: Any) -> Path:
+        return _DATA if asked == (params.frames, params.short_text, None) else lacking()
 
     if run:
         dataset = _OfTheStages(name, params.datasets[name], params.frames, scratch)
         plan = plan_for(find_candidate(run.commit, folder, Path()), dataset, params, prepared, None)
-        data = lacking() if plan.marks else plan.data
+        if (commit := plan.model.run) and commit.own_steps:  # the report runs none of its code
+            plan.name = partial(commit.masks_name, is_checked=False)
+        elif plan.marks or (commit and commit.changes.keys() & {*OWN}):
+            lacking()
+        else:  # the stage's, also with edits that `losh score` does not run
+            plan.name = Job.name
+        data = plan.data
         request: Request = plan
     else:
         epoch = None if params.train.start.masks else params.evaluate.epoch

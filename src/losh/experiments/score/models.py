@@ -10,7 +10,6 @@ from losh.core.params import Params
 from losh.core.params.start import Start, is_released
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import is_dir, is_file, resolve_in_repo
-from losh.core.runtime.git import git
 from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.hub import PREFIX, model_file
 from losh.core.runtime.layout import DEFAULT_MODEL
@@ -18,16 +17,18 @@ from losh.errors import UserError
 from losh.evaluate.evaluation import epoch_file
 from losh.evaluate.mask_files import MaskFiles
 from losh.experiments.model_file import (
-    find_experiment,
     model_of,
     note_hidden_experiment,
     revision_model,
+    run_named,
 )
 from losh.experiments.score.commits import Commit
 from losh.networks.found_file import ModelFile
 from losh.networks.losh.header import GIVEN_MASKS
 
 _COPY = "model.safetensors"
+_FOLDERS = ("data", "docs", "examples", "metrics", "recipes", "scratch", "src", "stages", "tests")
+"""A project's own, which hide no run."""
 
 
 @dataclass(frozen=True)
@@ -42,6 +43,11 @@ class Candidate:
     """The command that writes it as model.safetensors, if `losh predict` does not take its name."""
     commit: Commit | None = None
     """The run that the name means, if any."""
+
+    @property
+    def run(self) -> Commit | None:
+        """The `commit`, unless that only scored given masks."""
+        return None if GIVEN_MASKS in self.file.config else self.commit
 
     @property
     def file_name(self) -> str:
@@ -72,7 +78,7 @@ def find_candidate(name: str, folder: Path, here: Path) -> Candidate:
         here: the folder in which the user has typed the name.
 
     Raises:
-        UserError: there is no such thing, or it is no model file.
+        UserError: there is no such thing, or two, or it is no model file.
     """
     path = Path(name) if name in MODELS or name.startswith(PREFIX) else here / name
     if name in MODELS or is_file(path):
@@ -89,14 +95,16 @@ def find_candidate(name: str, folder: Path, here: Path) -> Candidate:
         return _masks(name, path)
     if is_file(path) or name.startswith(PREFIX):
         return Candidate(name, ModelFile.of(model_file(path)))
-    own = folder / fingerprint(name)
-    if experiment := find_experiment(name):
-        commit = Commit(name, experiment.commit, own)
-        return _of_run(commit, model_of(experiment, _scored_file(commit)))
-    if is_dir(path):
+    run, own = run_named(name), folder / fingerprint(name)
+    if is_dir(path) and not run:
         return _masks(name, path)
-    if rev := git(Path(), "rev-parse", "--verify", "--end-of-options", f"{name}^{{commit}}"):
-        file = DEFAULT_MODEL.with_name(_scored_file(commit := Commit(name, rev.strip(), own)))
+    if run and is_dir(path) and name not in _FOLDERS:
+        advice = f"Name the folder ./{name}, or the run {run.commit[:8]}"
+        raise UserError(f"{name} is both a folder and a run", advice)
+    if run:
+        file = DEFAULT_MODEL.with_name(_scored_file(commit := Commit(name, run.commit, own)))
+        if run.start:
+            return _of_run(commit, model_of(run, file.name))
         if found := revision_model(commit.rev, own.with_suffix(".safetensors"), file.name):
             get = shlex.join(["dvc", "get", ".", str(file), "--rev", name, "-o", _COPY])
             return _of_run(commit, found, get)

@@ -1,7 +1,7 @@
 """Run one step of `losh score` for another commit's command: `python -m` this, then a JSON file.
 
-The file asks for `texts` or `masks`, and is replaced by the answer. The command may be of any later
-release, so keep this module's name and what it reads.
+The file is replaced by the answer. The command may be of any later release, so keep this module's
+name, what it reads, and the form of `_STEPS`, in which the command looks for a step.
 """
 
 import json
@@ -15,12 +15,14 @@ from typing import Any
 import pandas as pd
 
 from losh.core.media.stores import FrameStore
-from losh.core.params import EvaluateParams, ShortTextParams, ZeroShotParams
+from losh.core.params import EvaluateParams, FramesParams, ShortTextParams, ZeroShotParams
 from losh.core.reuse.cache_key import may_reuse
+from losh.core.reuse.run_record import AS_SHIPPED, RunRecord, edited_entries
 from losh.core.runtime.machine import keep_freed_memory
 from losh.core.runtime.progress import without_status
 from losh.core.runtime.ranks import Rank
 from losh.core.stage.startup import tune_process
+from losh.data.frames import extract_frames
 from losh.errors import UserError, friendly
 from losh.evaluate.request import Request
 from losh.evaluate.scored_folders import scored_folder
@@ -29,6 +31,17 @@ from losh.inference.job import Job
 from losh.inference.predict import predict
 from losh.networks.found_file import ModelFile
 from losh.short_text.parse import parse_text
+
+
+def _record(asked: dict[str, Any]) -> dict[str, Any]:
+    found = RunRecord(asked["stages"], asked["params"]).differences()
+    return {step: found.get(step, {}) | edited_entries(step) for step in AS_SHIPPED}
+
+
+def _frames(asked: dict[str, Any]) -> dict[str, Any]:
+    section = FramesParams.model_validate(asked["params"]["frames"] | asked["changed"])
+    extract_frames(Path(asked["raw"]), Path(asked["out"]), section, Path(asked["scratch"]))
+    return {}
 
 
 def _texts(asked: dict[str, Any]) -> dict[str, Any]:
@@ -56,6 +69,9 @@ def _masks(asked: dict[str, Any]) -> dict[str, Any]:
     return asdict(predict(job, table, asked["form"], kept, Rank()))
 
 
+_STEPS = {"record": _record, "frames": _frames, "texts": _texts, "masks": _masks}
+
+
 @friendly
 def _answer(file: Path) -> None:
     tune_process()
@@ -63,7 +79,7 @@ def _answer(file: Path) -> None:
     asked = json.loads(file.read_bytes())
     try:
         with redirect_stdout(sys.stderr), without_status():
-            answer = {"texts": _texts, "masks": _masks}[asked["step"]](asked)
+            answer = _STEPS[asked["step"]](asked)
     except UserError as error:
         answer = {"error": str(error)}
     file.write_text(json.dumps(answer), encoding="ascii")
