@@ -2,6 +2,7 @@
 
 import json
 import random
+import shutil
 from importlib import import_module
 
 import numpy as np
@@ -9,16 +10,19 @@ import pytest
 import torch
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.frozen_encoders import save_frozen_encoders
+from fixtures.parity_samwise import imported
 from fixtures.tiny_training import ROOT, tiny_params, tiny_raw
 from safetensors.torch import load_file, save_file
 
 import losh
 from losh import bases
+from losh.bases.samwise import memory
 from losh.core.configuration import check_params
-from losh.core.params.start import Start
+from losh.core.params.start import EMBEDDED_RECIPES, Start
+from losh.networks.backbones.video_swin import WindowAttention
 from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.header import METADATA, PROBE, config_of
-from losh.networks.losh.probe import deviation
+from losh.networks.losh.probe import EMBEDDED, deviation
 from losh.networks.pretrained.frozen.weights import Weights
 from losh.nn import ResidualAttention
 
@@ -76,6 +80,50 @@ def test_an_edited_network_is_refused_for_inference(base, file, own_base, monkey
         losh.load(file, device="cpu")
 
 
+def unshift(monkeypatch, axis):
+    """Let Video-Swin's windows stay in place along one axis."""
+    usual = WindowAttention.__init__
+
+    def build(self, channels, heads, window, shift):
+        usual(self, channels, heads, window, tuple(n * (i != axis) for i, n in enumerate(shift)))
+
+    monkeypatch.setattr(WindowAttention, "__init__", build)
+
+
+@pytest.mark.parametrize("axis", range(3))
+@pytest.mark.parametrize("is_start", [False, True])
+def test_a_shift_of_the_defaults_windows_is_noticed(axis, is_start, file, monkeypatch):
+    shutil.copyfile(Start([*EMBEDDED_RECIPES][axis % 2]).file, file)
+    if not is_start:
+        model, config = load_model(file)
+        model.base.queries.weight.data.mul_(1.1)
+        save_model(file, model, config)
+    load_model(file, same_code=True)
+    unshift(monkeypatch, axis)
+    with one_line_error(*REFUSAL):
+        load_model(file, same_code=True)
+
+
+@pytest.mark.integration
+def test_samwises_memory_is_probed_over_chunks(file, monkeypatch):
+    save_model(file, *imported("video"))
+    assert is_compared(file)
+    monkeypatch.setattr(memory, "POINTERS", 8)  # one chunk reads seven
+    with one_line_error(*REFUSAL):
+        load_model(file, same_code=True)
+
+
+def test_a_record_without_the_video_is_compared(file, monkeypatch):
+    saved(file)
+    config = config_of(file)
+    del config[PROBE]["video"]
+    save_file(load_file(file), file, {METADATA: json.dumps(config)})
+    assert is_compared(file)
+    edit(monkeypatch)
+    with one_line_error(*REFUSAL):
+        load_model(file, same_code=True)
+
+
 def test_other_rounding_passes(file, monkeypatch):
     saved(file)
     edit(monkeypatch, lambda x: (x + 10) - 10)
@@ -125,7 +173,7 @@ def test_an_own_base_is_loaded_without_a_pass_through_it(file, own_base, monkeyp
     monkeypatch.setattr(adapter.Pipeline, "fuse", lambda b, *x: seen.append(b) or usual(b, *x))
     network = saved(file, params)
     loaded, _ = load_model(file, same_code=True)
-    assert len(seen) == 3 and network.base not in seen and loaded.base not in seen
+    assert len(seen) == 6 and network.base not in seen and loaded.base not in seen
 
 
 def test_saving_neither_reads_nor_changes_a_loops_settings(file):
@@ -153,3 +201,12 @@ def test_the_input_is_that_of_stored_files(file):
     found = [values[:3] for values in config_of(file)[PROBE]["outputs"]]
     stored = [[-1.77883, -1.707007, -1.362384], [-66.967606, -33.827206, -9.833261]]
     assert deviation(stored, found) < 1e-4
+
+
+@pytest.mark.parametrize("name", EMBEDDED_RECIPES)
+def test_a_starts_record_is_what_saving_it_gives(name, file):
+    """A new start's entry is the `probe` of such a copy."""
+    save_model(file, *load_model(Start(name).file))
+    found, stored = config_of(file)[PROBE], json.loads(EMBEDDED.read_text())[name]
+    assert found["weights"] == stored["weights"]
+    assert deviation(stored["video"]["outputs"], found["video"]["outputs"]) < 1e-4

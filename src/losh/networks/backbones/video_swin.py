@@ -156,6 +156,10 @@ class VideoSwin(Backbone):
                 blocks.append(SwinBlock(channels, heads, window, shifts[i % 2], rate * number))
                 number += 1
             self.layers.append(nn.ModuleDict({"blocks": blocks}))
+        # Only a stage's second block is shifted, and only along an axis of several windows.
+        stride = next((s for s, n in zip(self.strides, depths, strict=True) if n > 1), PATCH)
+        self.least_shifted = window[0] + 1, *(stride * (n + 1) for n in window[1:])
+        """Frames, rows and columns of an input whose windows are shifted along each axis."""
         self.downsamples = nn.ModuleList(PatchMerging(channels) for channels in self.channels[:-1])
         self.apply(_initialise)
         motion = params.motion_channels

@@ -50,12 +50,12 @@ from losh.networks.losh.header import (
 )
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.own_encoders import OwnTextEncoder
-from losh.networks.losh.probe import computes_otherwise, record_of
+from losh.networks.losh.probe import computes_otherwise, embedded_record, record_of
 from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.named import identities
 
 COMPILED = "_orig_mod"
-"""Where `torch.compile` keeps a module. Files of 0.11.0 may have it in their weights' names."""
+"""Where `torch.compile` keeps a module."""
 
 
 def pipeline_class(base: str) -> type[RVOSPipeline]:
@@ -251,6 +251,8 @@ def load_model(
     # A pass through a user's network may leave a state in it, or meet tensors that it drew.
     probed = partial(_rebuilt, config, state) if params.has_own_base else model.eval
     record = config.pop(PROBE, None)
+    if same_code and not record and params.text_encoder == "embedded":  # all such files are small
+        record = embedded_record(state)
     if same_code and record and computes_otherwise(record, probed, state):
         raise UserError(
             f"{path} was saved by code whose network computes something else with these weights",

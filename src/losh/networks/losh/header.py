@@ -21,16 +21,16 @@ CHOOSES_FOR = "chooses_for"
 FINE_TUNED = "fine_tuned"
 """True in the file of a training that started from another file."""
 SHORT_TEXT_MODE = "short_text_mode"
-"""The training's `short_text.mode`. Files of 0.10.0 and before lack it."""
+"""The training's `short_text.mode`, if known."""
 FALLBACK = "fallback"
 """Only a file of `train.fallback` has this key: the subjects, and the model for all others."""
 SCALES = "scales"
-"""Beside FALLBACK: `Predictor.scales`. Files of earlier releases lack it."""
+"""Beside FALLBACK: `Predictor.scales`, if any."""
 TOKENIZER = "tokenizer"
-"""`TextEncoder.tokenizer_files`. Files of earlier releases lack it, and only name a tokenizer."""
+"""`TextEncoder.tokenizer_files`. A file without them only names its tokenizer."""
 GIVEN_MASKS = "given_masks"
 """Only a file without weights has it: the masks' `path`, whether `whole_videos` are scored, and
-the masks' `digest`, which files of 0.19.0 and before lack."""
+optionally the masks' `digest`."""
 TEXT_CONFIG = "text_encoder_config"
 """Hugging Face's configuration of the text encoder; empty for SigLIP, and None for a base's own."""
 ORIGINS = "origins"
@@ -38,7 +38,7 @@ ORIGINS = "origins"
 LEARNT = "learnt_from"
 """The sorted `footage` of the videos that it or its start was trained on, where any is known."""
 PROBE = "probe"
-"""The network's output for a fixed input, see probe.py. Earlier and imported files lack it."""
+"""The network's output for fixed inputs, if it was recorded; see probe.py."""
 _DAMAGED = "It is damaged or was edited: restore the file"
 MAX_BYTES, MAX_VALUES = 100_000_000, 10_000_000
 """Of a header. The first is safetensors' own limit; large tokenizers take half of it."""
@@ -46,9 +46,15 @@ _MOST_LAYERS, _MOST_PARTS = 1_000, 100_000
 """Of a text encoder's layers, and its labels and the like; transformers makes objects of each."""
 
 
+class _Video(BaseModel, strict=True):
+    shape: list[int]
+    outputs: list[list[float]]
+
+
 class _Probe(BaseModel, strict=True):
     outputs: list[list[float]]
     weights: int
+    video: _Video | None = None
 
 
 class _Header(BaseModel, strict=True):
