@@ -6,6 +6,7 @@ DistributedDataParallel's prefix `module.`. Files written with transformers befo
 integer buffer more.
 """
 
+import json
 import re
 from collections.abc import Callable
 from contextlib import suppress
@@ -18,6 +19,7 @@ from torch import Tensor
 
 from losh.bases.released.formats import FORMATS
 from losh.bases.released.reading import ReleasedFormat, Shapes, Weights
+from losh.bases.released.round_trip import require_same_options
 from losh.bases.released.sizes import PUBLISHED_SIDES, SIDES, TRAINED_ON, sides_on
 from losh.core.params import Params
 from losh.core.params.start import Start
@@ -35,9 +37,12 @@ from losh.networks.losh.checkpoint import load_model, model_from, read_model_fil
 from losh.networks.losh.files import OWN_WEIGHTS
 from losh.networks.losh.header import LEARNT, learnt_by, learnt_entry
 from losh.networks.losh.losh import LoSh
-from losh.networks.losh.text_encoder import encoder_config
+from losh.networks.losh.text_encoder import EMBEDDED, encoder_config
 
+_HEADS, _KEEP = "num_attention_heads", "Keep our model file"
 TABLE, INDEX = "relative_position_bias_table", "relative_position_index"
+_SHORT_STREAM = "short_stream"
+"""In an export whose `model.short_stream` is not the format's. No weight shows it."""
 _MTTR_TRAININGS = {"best_mAP": ("a2d", None), "best_loss": ("youtube_vos", 12)}
 """A key that MTTR's code saves -> the protocol of the training data, and the published window
 where there is only one."""
@@ -75,8 +80,8 @@ def import_released(
 
     Args:
         source: the file, or its content.
-        text_config: the text encoder's Hugging Face configuration; None: RoBERTa of the weights'
-            sizes (heads of 64 channels).
+        text_config: the text encoder's Hugging Face configuration; None: the embedded one if
+            it has the weights' sizes, else a RoBERTa of these (heads of 64 channels).
 
     Raises:
         UserError: weights that are missing, surplus or of another shape.
@@ -93,9 +98,10 @@ def import_released(
     state = form.read(state, content.get("args"))
     _require_known_variant(state, form)
     config = infer_config(Shapes(state, form), text_config)
+    if isinstance(short_stream := content.get(_SHORT_STREAM), bool):
+        config["model"]["short_stream"] = short_stream
     with torch.device("meta"):  # without storage: the weights are assigned
         model = model_from(config)
-    model.base.backbone.origin = form.backbone_origin(config["model"]["backbone"])
     wanted = _renamed(model, form)
     faults = misfits(wanted, {name: x for name, x in state.items() if name in wanted})
     surplus = [name for name in state if name not in wanted]
@@ -150,20 +156,24 @@ def infer_config(shapes: Shapes, text_config: dict[str, Any] | None) -> dict[str
     Raises:
         UserError: a weight that every released checkpoint has is missing.
     """
-    form, text_config = shapes.format, text_config or shapes.format.text_config(shapes)
-    published = text_config["hidden_size"] == 768 and text_config["vocab_size"] == 50265
+    form, text = shapes.format, text_config or shapes.format.text_config(shapes)
+    published = text["hidden_size"] == 768 and text["vocab_size"] == 50265
+    name = "roberta-base" if published else "roberta"
+    embedded = json.loads((EMBEDDED / "config.json").read_bytes())
+    if not text_config and all(embedded[key] == text[key] for key in text if key != _HEADS):
+        name, text = "embedded", text | {_HEADS: embedded[_HEADS]}
     return {
         "model": {
             "base": form.base,
             "backbone": form.backbone_section(shapes),
-            "text_encoder": "roberta-base" if published else "roberta",
+            "text_encoder": name,
             "short_stream": form.short_stream,
             "cross_attention": False,
             "cross_attention_blocks": 1,
             "cross_attention_place": "inside",
         },
         "pipeline": form.pipeline(shapes),
-        "text_encoder_config": text_config,
+        "text_encoder_config": text,
         **dict(zip(("window", "short_side", "long_side"), form.input, strict=True)),
     }
 
@@ -307,7 +317,7 @@ def is_made_of(source: Path, out: Path) -> bool:
         config, _ = read_model_file(out, weights=False)
         if digest := config.get("imported", {}).get("source"):
             return bool(digest == sha256_of(source))
-        # Earlier releases recorded no digest, but gave the file its source's date. Copies lose it.
+        # A file without the digest has its source's date, unless it was copied.
         if out.stat().st_mtime_ns == source.stat().st_mtime_ns:
             return True
         ours = read_model_file(out)[1]
@@ -328,7 +338,7 @@ def refresh_import(source: Path, out: Path) -> bool:
 
 def _options_of(config: dict[str, Any]) -> dict[str, Any]:
     """Return the options of `import_checkpoint` with which a model file was made."""
-    given = config.get("imported", config)  # formats 1 to 3 do not say which were given: keep all
+    given = config.get("imported", config)  # if it does not say which were given, keep all
     options = {name: given.get(name) for name in ("text_encoder", "window", *SIDES)}
     encoder = config["model"]["text_encoder"]
     if "imported" not in config and encoder not in ("roberta-base", "roberta"):
@@ -344,20 +354,36 @@ def _weights_alone(path: Path, key: str) -> Weights:
     """Return the weights of a file that `export_checkpoint` could have written; else none."""
     with suppress(*UNREADABLE):
         content = read_checkpoint(path)
-        if isinstance(content, dict) and content.keys() - {LEARNT} == {key}:
+        if isinstance(content, dict) and content.keys() - {LEARNT, _SHORT_STREAM} == {key}:
             return extract_weights(content)
     return {}
 
 
 def export_checkpoint(source: Path, out: Path, overwrite: bool = False) -> None:
-    """Convert our model file to a released checkpoint file (`losh export-checkpoint`)."""
+    """Convert our model file to a released checkpoint file (`losh export-checkpoint`).
+
+    Raises:
+        UserError: the import of that file would not give the same network.
+    """
     model, config = load_model(source, tokenizer=False)
     base = config["model"]["base"]
     if base not in FORMATS:
-        raise UserError(f"the base pipeline {base} has no released format", "Keep our model file")
+        raise UserError(f"the base pipeline {base} has no released format", _KEEP)
     form = FORMATS[base]
     state = export_released(model, form)
+    back = infer_config(Shapes(form.read(state, None), form), None)
+    require_same_options(config, back)
+    content: dict[str, Any] = {form.weights_key: state} | learnt_entry(learnt_by(source))
+    if model.short_stream != form.short_stream:
+        content[_SHORT_STREAM] = model.short_stream
+    try:
+        import_released(content)
+    except UserError as error:
+        raise UserError(f"no import could read its export: {error.what}", _KEEP) from None
     if not overwrite:  # a file of the same weights may also hold an optimiser's state
         _refuse_to_lose(out, partial(_weights_alone, key=form.weights_key), state)
     with atomic_write(out) as part:
-        torch.save({form.weights_key: state} | learnt_entry(learnt_by(source)), part)
+        torch.save(content, part)
+    if sizes := [x for x in ("window", *SIDES) if config.get(x, back[x]) != back[x]]:
+        options = " ".join(f"--{name.replace('_', '-')} {config[name]}" for name in sizes)
+        print(f"note: {out} holds no input size. Import it with `{options}`")

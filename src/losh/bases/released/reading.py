@@ -74,10 +74,6 @@ class ReleasedFormat:
         """Return the `backbone` section of params.yaml."""
         return shapes.backbone()
 
-    def backbone_origin(self, section: dict[str, Any]) -> str | None:
-        """Return the backbone's `origin`; None for torchvision's Kinetics or ImageNet weights."""
-        return None
-
     def text_config(self, shapes: Shapes) -> dict[str, Any]:
         """Return Hugging Face's configuration of the text encoder."""
         return shapes.text_encoder()

@@ -15,7 +15,6 @@ from losh.bases.released.reading import (
     Weights,
     roberta_config,
 )
-from losh.core.params import BackboneParams
 from losh.errors import UserError
 
 TEXT = "text_encoder.model.encoder.sentence_encoder."
@@ -150,9 +149,6 @@ class SamwiseFormat(ReleasedFormat):
     def backbone_section(self, shapes: Shapes) -> dict[str, Any]:
         width = shapes.of("sam.image_encoder.trunk.patch_embed.proj.weight")[0]
         return {"name": _SIZES.get(width, "sam2_b"), "checkpoint": None}
-
-    def backbone_origin(self, section: dict[str, Any]) -> str:
-        return BackboneParams(**section).own_weights
 
     def text_config(self, shapes: Shapes) -> dict[str, Any]:
         vocabulary, width = shapes.of(f"{TEXT}embed_tokens.weight")

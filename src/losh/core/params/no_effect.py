@@ -9,8 +9,9 @@ from typing import Any
 
 from losh.core.configuration import base_names, check_params
 from losh.core.dotted import flat
-from losh.core.params import Params
+from losh.core.params import BackboneParams, Params
 from losh.core.params.flow import FLOW_CHECKPOINTS
+from losh.core.params.model import SAM2
 from losh.errors import UserError, some_of
 from losh.migrations.parameters import translate
 
@@ -191,10 +192,11 @@ def _of_augmentation(params: Params) -> Iterator[_Rule]:
             yield _keys(f"{key}.{part}", names), f"{key}.{part}.probability is 0"
 
 
-def _of_backbone(params: Params) -> Iterator[_Rule]:
-    backbone, key = params.model.backbone, "model.backbone"
+def rules_of_backbone(backbone: BackboneParams) -> Iterator[_Rule]:
+    """Yield the rules that the section model.backbone decides alone."""
+    key = "model.backbone"
     why = f"{key}.name is {backbone.name}"
-    if params.pipeline.needs_sam2:
+    if backbone.name in SAM2:
         yield (f"{key}.stages",), why
     if backbone.name == "video_swin":
         yield (f"{key}.stages",), f"{why}, whose stages {key}.depths lists"
@@ -207,14 +209,18 @@ def _of_backbone(params: Params) -> Iterator[_Rule]:
     if not backbone.is_frozen:
         yield _keys(key, "feature_dropout layers aligned aligned_side"), why
         yield _keys("train", "cache_features cache_precision"), why
+    if backbone.aligned is None:
+        yield (f"{key}.aligned_side",), f"{key}.aligned is null"
+
+
+def _of_backbone(params: Params) -> Iterator[_Rule]:
+    yield from rules_of_backbone(backbone := params.model.backbone)
     is_random = backbone.checkpoint is None and params.train.start.name is None
     if is_random and not (backbone.is_frozen or params.model.has_own_base):
-        why = f"{key}.checkpoint is null, and only pretrained stages are frozen"
+        why = "model.backbone.checkpoint is null, and only pretrained stages are frozen"
         yield ("train.backbone_frozen_stages",), why
     if not params.train.cache_features:
         yield ("train.cache_precision",), "train.cache_features is false"
-    if backbone.aligned is None:
-        yield (f"{key}.aligned_side",), f"{key}.aligned is null"
 
 
 def _of_a_network(params: Params) -> Iterator[_Rule]:

@@ -129,7 +129,7 @@ def _video_shape(network: LoSh) -> list[int]:
     if chunk > 1:
         return [max(_REMEMBERED, chunk) + 2, *_SIZE]
     least = backbone.least_shifted if isinstance(backbone, VideoSwin) else _LEAST
-    return [*map(max, least, _LEAST)]
+    return [*map(max, least, _LEAST, strict=True)]
 
 
 def _values(network: LoSh, output: LoShOutput, count: int = _KEPT) -> Outputs:
@@ -154,7 +154,7 @@ def _clips(network: LoSh, gain: float, shape: Sequence[int] | None = None) -> Cl
         shape: [T, H, W] of a video, in which a bright square moves and the last rows are padding.
     """
     form, backbone = network.base.padded(network.base.input_format(False)), network.base.backbone
-    count, *size = map(min, shape or (_FRAMES, *_SIZE), _MOST)
+    count, *size = map(min, shape or (_FRAMES, *_SIZE), _MOST, strict=True)
     height, width = (
         -(-max(x, network.base.min_side) // form.multiple) * form.multiple for x in size
     )
