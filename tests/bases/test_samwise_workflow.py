@@ -3,6 +3,7 @@
 import argparse
 import json
 import shutil
+from unittest.mock import patch
 
 import pytest
 import torch
@@ -13,7 +14,7 @@ from fixtures.mevis_fixture import make_mevis
 from fixtures.parity_samwise import checkpoint, video
 from fixtures.pretend_gpu import KINDS, pretend_gpu
 from fixtures.tiny_training import ROOT, prepare_dataset, tiny_params
-from safetensors.torch import load_file
+from safetensors.torch import load_file, save_file
 
 import losh
 from losh.bases.released.convert import import_checkpoint, import_released
@@ -24,9 +25,11 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import BackboneParams
 from losh.core.recipes import recipe_values
 from losh.data.train_data import describe_train_data
+from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
-from losh.networks.losh.checkpoint import load_model, read_model_file, save_model
+from losh.networks.losh.checkpoint import read_model_file, save_model
 from losh.networks.losh.text_encoder import EMBEDDED
+from losh.train.building import initial_network, model_config
 from losh.train.training import train
 
 pytestmark = pytest.mark.integration
@@ -47,12 +50,19 @@ def place(tmp_path_factory):
         config = import_released(content)[0].text_encoder.model.config
         shutil.copytree(EMBEDDED, root / "text")
         transformers.RobertaModel(config).save_pretrained(root / "text")
-        _random("sam2_t").save_pretrained(root / "sam2")
         import_checkpoint(root / "start.pth", root / "start.safetensors", str(root / "text"))
-        model, config = load_model(root / "start.safetensors")
-        model.base.backbone.origin = str(root / "sam2")
-        save_model(root / "start.safetensors", model, config, probe=False)
+        save_sam2(root / "sam2", read_model_file(root / "start.safetensors")[1])
         yield root
+
+
+def save_sam2(folder, start):
+    """Write a whole SAM 2 that has the backbone's weights of a model file."""
+    sam = _random("sam2_t")
+    with patch("losh.bases.samwise.sam2._random", return_value=sam):  # both share their layers
+        backbone = Sam2(BackboneParams(name="sam2_t", checkpoint=None), object_score=False)
+    names = backbone.state_dict()
+    backbone.load_state_dict({name: start[f"base.backbone.{name}"] for name in names})
+    sam.save_pretrained(folder)
 
 
 def changes_of(place, **more):
@@ -133,6 +143,32 @@ def test_it_is_scored_on_whole_videos(place, trained, tmp_path):
     scores = evaluate("tiny", params, place / "data", tmp_path, model, scratch=tmp_path / "scratch")
     assert FrameStore(place / "data/frames/tiny").index["protocol"] == "mevis"
     assert 0 <= scores["j_and_f"] <= 1 and (place / "data/evaluate/tiny/submission.zip").is_file()
+
+
+def test_a_folder_of_sam2_is_judged_by_its_weights(place, tmp_path):
+    def start_from(start, folder):
+        changes = {
+            "train.start_from": str(start),
+            "model.backbone.checkpoint": folder and str(folder),
+        }
+        return initial_network(tiny_params(**changes_of(place, **changes)))[0]
+
+    released, copy = place / "start.safetensors", shutil.copytree(place / "sam2", tmp_path / "copy")
+    network = start_from(released, place / "sam2")
+    network.base.backbone.skips[0].bias.data.add_(1)  # as a training with a backbone's rate
+    config = model_config(tiny_params(**changes_of(place)), 6)
+    save_model(tuned := tmp_path / "tuned.safetensors", network, config, probe=False)
+    start_from(tuned, copy)
+
+    weights = load_file(place / "sam2/model.safetensors")
+    weights["mask_decoder.conv_s1.bias"] = weights["mask_decoder.conv_s1.bias"] + 1
+    save_file(weights, copy / "model.safetensors", {"format": "pt"})
+    for start, may_be_null in ((released, False), (tuned, True)):
+        with pytest.raises(UserError, match="not made from these weights") as error:
+            start_from(start, copy)
+        assert ({"model.backbone.checkpoint": None} in error.value.fixes) == may_be_null
+    with one_line_error("object score", "samwise.object_score"):
+        start_from(released, None)
 
 
 def test_weights_of_another_size_are_refused(place):

@@ -18,6 +18,7 @@ from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.state_dicts import largest_parts
 from losh.errors import Settings, UserError
 from losh.migrations.model_files import match_cross_blocks
+from losh.networks.backbones.backbone import Backbone
 from losh.networks.backbones.weights import checkpoint_identity
 from losh.networks.losh.checkpoint import _named_as_in, changed_encoders, read_model_file
 from losh.networks.losh.header import ORIGINS, TOKENIZER, require_base_code
@@ -28,7 +29,8 @@ from losh.networks.pretrained.weights import is_at_hand
 
 PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")
 """Parts that only one of model and file may have: parameters switch them on or off."""
-_SWITCHED = (*PARTS_OF_LOSH, "base.hsa", "base.correction_head", "base.backbone.object_score")
+_OBJECT_SCORE = "base.backbone.object_score"
+_SWITCHED = (*PARTS_OF_LOSH, "base.hsa", "base.correction_head", _OBJECT_SCORE)
 """With those that SAMWISE's pretraining lacks."""
 ADVICE = "Set the parameters of that file, or start from another"
 _EMBEDDED_TITLE = "the embedded SgMg without LoSh (recipe {})"
@@ -141,8 +143,18 @@ def load_start(
     taken, without, sizes = fitting(params)
     model.load_state_dict(taken, strict=False)
     rest, fresh = _sources_of_the_rest(model, model.state_dict().keys() - taken.keys(), params)
-    if not (_is_of(_BACKBONE, without) or isinstance(model.base.backbone, OwnBackbone)):
-        model.base.backbone.origin = _backbone_origin(config)
+    backbone = model.base.backbone
+    if not (_is_of(_BACKBONE, without) or isinstance(backbone, OwnBackbone)):
+        is_verified = params.pipeline.needs_sam2 and backbone.origin
+        backbone.origin = is_verified or _backbone_origin(config)
+        if any(_is_of(name, [_OBJECT_SCORE]) for name in fresh):
+            raise UserError(
+                f"neither {path} nor {_CHECKPOINT} gives SAM 2's object score, which no loss "
+                "trains: it would empty masks at random",
+                "Name the SAM 2 that the file was made from, or set samwise.object_score to false",
+                {_CHECKPOINT: params.model.backbone.own_weights},
+                {"samwise.object_score": False},
+            )
 
     recipe = EMBEDDED_RECIPES.get(str(params.train.start.name))
     title = _EMBEDDED_TITLE.format(recipe) if recipe else path
@@ -174,7 +186,8 @@ def _fitting_weights(
     Args:
         is_resized: leave out what does not fit, instead of raising the UserError of `load_start`.
     """
-    _require_fitting_parameters(path, config, params, isinstance(model.base.backbone, OwnBackbone))
+    _require_fitting_parameters(path, config, params)
+    _require_same_backbone(path, config, state, model.base.backbone, params)
     _require_same_text_encoder(path, config, state, model.text_encoder, params)
     without = params.train.start_without
     match_cross_blocks(model, [name for name in state if not _is_of(name, without)])
@@ -272,9 +285,7 @@ def _difference(key: str, there: Any, here: Any) -> str:
     return f"{key} {there}, and params.yaml has {here}"
 
 
-def _require_fitting_parameters(
-    path: Path, config: dict[str, Any], params: Params, has_own_backbone: bool
-) -> None:
+def _require_fitting_parameters(path: Path, config: dict[str, Any], params: Params) -> None:
     """Refuse differences that the weights' shapes would not show."""
     try:
         changes = _changes(config, params)
@@ -304,24 +315,42 @@ def _require_fitting_parameters(
                 f"Restore that encoder. To take the rest, add {part} to train.start_without",
                 _leaving_out(params, part),
             )
-    backbone = params.model.backbone
-    if has_own_backbone or backbone.is_frozen or _is_of(_BACKBONE, params.train.start_without):
+
+
+def _require_same_backbone(
+    path: Path,
+    config: dict[str, Any],
+    state: Mapping[str, Tensor],
+    backbone: Backbone,
+    params: Params,
+) -> None:
+    """Refuse to put the file's backbone in the place of other pretrained weights."""
+    named, without = params.model.backbone, params.train.start_without
+    if isinstance(backbone, OwnBackbone) or named.is_frozen or _is_of(_BACKBONE, without):
         return
-    if checkpoint_identity(backbone.checkpoint) not in (None, _backbone_origin(config)):
-        raise UserError(
-            f"{_CHECKPOINT} names {backbone.checkpoint}, but train.start_from would replace it: "
-            f"the backbone of {path} was not made from these weights",
-            f"To use them, add {_BACKBONE} to train.start_without. To use the start's backbone, "
-            f"set {_CHECKPOINT} to null",
-            *_ways(params, {_CHECKPOINT: None}, _leaving_out(params, _BACKBONE)),
-        )
+    if checkpoint_identity(named.checkpoint) in (None, _backbone_origin(config)):
+        return
+    weights = backbone.state_dict(prefix=f"{_BACKBONE}.")
+    shared = weights.keys() & state.keys()
+    # SAM 2 is mostly frozen, so its weights tell it under any name.
+    if params.pipeline.needs_sam2 and all(torch.equal(state[x], weights[x]) for x in shared):
+        return
+    keep, keeping = f"set {_CHECKPOINT} to null", {_CHECKPOINT: None}
+    if any(_is_of(name, [_OBJECT_SCORE]) for name in weights.keys() - shared):
+        keep, keeping = "name the SAM 2 that it was made from", {_CHECKPOINT: named.own_weights}
+    raise UserError(
+        f"{_CHECKPOINT} names {named.checkpoint}, but train.start_from would replace it: "
+        f"the backbone of {path} was not made from these weights",
+        f"To use them, add {_BACKBONE} to train.start_without. To use the start's backbone, {keep}",
+        *_ways(params, keeping, _leaving_out(params, _BACKBONE)),
+    )
 
 
 def _backbone_origin(config: dict[str, Any]) -> str | None:
-    """Return `Backbone.origin` of a model file. Those of earlier releases hold only a name."""
+    """Return `Backbone.origin` of a model file, which may hold only a name."""
     if origin := config.get(ORIGINS, {}).get("backbone"):
         return str(origin)
-    if "imported" in config:  # the released codes start from Kinetics or ImageNet
+    if "imported" in config and config["model"]["base"] != "samwise":  # Kinetics or ImageNet
         return "torchvision"
     return checkpoint_identity(config["model"]["backbone"]["checkpoint"])
 
@@ -360,7 +389,6 @@ def _is_made_from(
     """Whether a model file's text encoder began as `encoder`, which was loaded by `name`."""
     if origin := config.get(ORIGINS, {}).get("text_encoder"):
         return bool(origin == encoder.origin)
-    # Imported files and those of earlier releases hold only a name.
     theirs = config["model"]["text_encoder"]
     weights = encoder.state_dict(prefix=f"{_TEXT}.", keep_vars=True)
     same_shapes = all(k in state and state[k].shape == x.shape for k, x in weights.items())

@@ -15,8 +15,8 @@ from torchvision.models import ResNet50_Weights, ResNet101_Weights
 from torchvision.models.video import Swin3D_B_Weights, Swin3D_S_Weights, Swin3D_T_Weights
 
 from losh.core.params import BackboneParams
-from losh.core.runtime.files import is_file, resolve_in_repo
-from losh.core.runtime.hashes import sha256_of
+from losh.core.runtime.files import exists, is_file, resolve_in_repo
+from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.state_dicts import CONVERSION, read_checkpoint, state_dict_in
 from losh.core.runtime.tensor_files import UNREADABLE, reason_of
 from losh.errors import UserError, some_of
@@ -106,11 +106,11 @@ def _load_embedded(backbone: VideoSwin | ResNet) -> None:
 
 
 def checkpoint_identity(checkpoint: str | None) -> str | None:
-    """Return the SHA-256 of the file that `model.backbone.checkpoint` names, or else the name."""
+    """Return the digest of the file or folder that `model.backbone.checkpoint` names, or a name."""
     if checkpoint is None or checkpoint in ("torchvision", "timm"):
         return checkpoint
     path = EMBEDDED if checkpoint == "embedded" else resolve_in_repo(Path(checkpoint))
-    return sha256_of(path) if is_file(path) else checkpoint.partition("@")[0]
+    return content_digest(path) if exists(path) else checkpoint.partition("@")[0]
 
 
 def torchvision_weights(name: str) -> Weights:
