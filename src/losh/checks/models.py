@@ -10,6 +10,7 @@ from typing import Any
 
 from losh.core.params import FlowParams, Params
 from losh.core.params.flow import FLOW_CHECKPOINTS, is_checkpoint_name
+from losh.core.params.start import RELEASED
 from losh.core.reuse.cache_key import StageCode
 from losh.core.reuse.code import TOOL
 from losh.core.reuse.dvc_files import STAGES
@@ -90,7 +91,9 @@ def checks_of(params: Params) -> ModelChecks:
 
 
 def is_path(name: str) -> bool:
-    """Whether a text encoder's name can only be a path: the hub's are `name` or `owner/name`."""
+    """Whether a model's name can only be a path: the hub's are `name` or `owner/name`."""
+    if name.endswith((*RELEASED, ".bin", ".safetensors")):
+        return True
     return name.startswith((".", "/", "~")) or name.partition("@")[0].count("/") > 1
 
 

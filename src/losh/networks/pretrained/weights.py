@@ -4,15 +4,18 @@ Importing this module imports neither torch nor transformers.
 """
 
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any
+from zipfile import is_zipfile
 
-from losh.core.runtime.files import is_dir, resolve_in_repo
+from losh.core.runtime.files import is_dir, is_file, resolve_in_repo
 from losh.core.runtime.hashes import content_digest
 from losh.core.runtime.hub import cached_model, complete_model, fetch_model, snapshot
+from losh.core.runtime.old_torch_files import as_zip
 from losh.core.runtime.progress import say_waiting
 from losh.core.runtime.tensor_files import UNREADABLE, reason_of
 from losh.errors import UserError
@@ -21,6 +24,7 @@ if TYPE_CHECKING:
     import torch
 
 ADVICE = "Check the name and the network, or name a folder that holds all of the model's files"
+FOLDER_ADVICE = "Give a hub name, or a folder in the format of transformers, with its config.json"
 
 
 @dataclass(frozen=True)
@@ -97,14 +101,30 @@ class Weights:
 
 def _read(kind: Any, folder: Path, options: dict[str, Any]) -> Any:
     # By its folder: given a hub name, a processor asks the hub even if all is cached.
-    with _quiet():
-        loaded = kind.from_pretrained(str(folder), **options)
+    with _quiet(), _repacked(folder) if "dtype" in options else nullcontext(folder) as readable:
+        loaded = kind.from_pretrained(str(readable), **options)
     # Without a tokenizer's files transformers makes an empty one.
     tokenizer = getattr(loaded, "tokenizer", loaded)
     special = getattr(tokenizer, "all_special_tokens", None)
     if special is not None and len(tokenizer) <= len(special):
         raise OSError("it has no tokenizer")
     return loaded
+
+
+@contextmanager
+def _repacked(folder: Path) -> Iterator[Path]:
+    """Yield a network's folder, or a copy in which weights of PyTorch before 1.6 are zips."""
+    files = [] if any(folder.glob("model*.safetensors")) else [*folder.glob("pytorch_model*.bin")]
+    if all(map(is_zipfile, files)):
+        yield folder
+        return
+    with TemporaryDirectory() as name:
+        for file in folder.iterdir():
+            if file in files and (packed := as_zip(file)):
+                Path(name, file.name).write_bytes(packed.getbuffer())
+            else:
+                Path(name, file.name).symlink_to(file.absolute())
+        yield Path(name)
 
 
 def _initialise(layer: "torch.nn.Module", std: float) -> None:
@@ -152,6 +172,8 @@ def find_weights(
     folder = resolve_in_repo(Path(name))
     if is_dir(folder):  # else the hub's model of that name would be taken
         return Weights(str(folder), None, content_digest(folder)[:16] if with_digest else "", key)
+    if is_file(folder):
+        raise UserError(f"{key}{': ' if key else ''}{name} is one file", FOLDER_ADVICE)
     try:
         commit = fetch_model(name, with_network).name
     except UserError as error:
