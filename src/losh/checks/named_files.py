@@ -9,11 +9,11 @@ from losh.core.given_files import files_digest
 from losh.core.params import Params
 from losh.core.params.flow import is_checkpoint_name
 from losh.core.params.model import SAM2
-from losh.core.recipes import recipe_files
 from losh.core.runtime.files import exists, is_dir, is_file, resolve_in_repo
 from losh.core.runtime.hashes import content_digest
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
+from losh.networks.pretrained.weights import FOLDER_ADVICE
 
 STAGES = (
     "download",
@@ -55,9 +55,8 @@ def named_files(params: Params) -> Iterator[NamedFile]:
     elif params.model.backbone.name in SAM2:
         name = params.model.backbone.checkpoint or ""
         if name and (is_path(name) or is_dir(resolve_in_repo(Path(name)))) and params.train.epochs:
-            advice = "Give a hub name, or the folder of SAM 2 in the format of transformers"
             key = "model.backbone.checkpoint"
-            yield NamedFile(key, resolve_in_repo(Path(name)), ("train",), advice, is_model=True)
+            yield NamedFile(key, resolve_in_repo(Path(name)), ("train",), FOLDER_ADVICE, True)
     elif params.model.backbone.checkpoint not in (None, "embedded", "torchvision", "timm"):
         yield NamedFile(
             "model.backbone.checkpoint",
@@ -71,7 +70,7 @@ def named_files(params: Params) -> Iterator[NamedFile]:
         yield NamedFile(
             "model.text_encoder",
             encoder,
-            ("train", "evaluate"),  # an earlier release's model file reads its tokenizer there
+            ("train", "evaluate"),  # a model file without a tokenizer reads it there
             "Give embedded, the folder of a Hugging Face encoder, or a name such as roberta-base",
             is_model=True,
         )
@@ -81,8 +80,10 @@ def named_files(params: Params) -> Iterator[NamedFile]:
             "Give a released checkpoint, a copy of data/model/model.safetensors, a folder or zip "
             "of masks, or null"
         )
-        if source.stem in recipe_files():
-            advice = f"The recipe {source.stem} trains it. {advice}"
+        if not exists(source):
+            from losh.checks.fetch_list import all_to_fetch  # imports OpenCV
+
+            advice = all_to_fetch(params, source) or advice
         yield NamedFile(
             "train.start_from",
             source,
@@ -106,6 +107,8 @@ def require_file(named: NamedFile, replaced: Path) -> None:
     if named.is_masks and is_dir(named.path):
         return
     folder = named.is_model
+    if folder and is_file(named.path):
+        raise UserError(f"params.yaml: {named.key}: {named.path} is one file", named.advice)
     if not (is_dir(named.path) if folder else is_file(named.path)):
         kind = "folder" if folder else "file"
         advice = way_to_restore(named.path) or named.advice

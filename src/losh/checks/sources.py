@@ -155,7 +155,7 @@ def _anew(version: Version) -> Version:
 
 
 def _seen(path: Path, may_pull: bool) -> dict[str, Version]:
-    """Return what the last download wrote; empty if there was none, or one of an earlier release.
+    """Return what the last download wrote; empty if that is not known.
 
     Args:
         may_pull: from DVC's cache or remote, as `dvc repro --pull` will after `check`.
