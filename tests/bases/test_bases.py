@@ -26,6 +26,7 @@ from losh.train.criterion import Criterion
 SIZE = (64, 96)
 LOSSES = {name: set(section["losses"]) for name, section in PIPELINES.items()}
 LOSSES["mttr"] = {"reference", "focal", "dice"}
+LOSSES["samwise"] = {"focal", "dice"}  # test_samwise.py has the correction head
 bases = pytest.mark.parametrize("base", PIPELINES)
 
 
@@ -58,7 +59,7 @@ def test_without_cross_attention_the_long_stream_is_the_pipeline_alone(base: str
         tokens = pipeline.fuse(video, projected)
         memory = tokens.x
         for layer in pipeline.encoder_layers:
-            memory = layer(memory, tokens)
+            memory = pipeline.call_encoder_layer(layer, memory, tokens)
         plain = pipeline.decode(memory, tokens, video, projected, last_only=False)
     assert single.short is None
     for preds in zip(pair.long, single.long, plain, strict=True):
@@ -75,7 +76,8 @@ def test_every_loss_is_there_and_reaches_every_parameter(base: str, place: str) 
     losses = criterion(model)(run(model, batch), random_targets((3, 2), size=SIZE),
                               random_flow(batch))  # fmt: skip
     names = LOSSES[base] | {"intersection"}
-    assert losses.keys() == names | {f"{name}_0" for name in names} | {"consistency", "total"}
+    auxiliary = {f"{name}_0" for name in names if model.base.params.decoder_layers > 1}
+    assert losses.keys() == names | auxiliary | {"consistency", "total"}
     losses["total"].backward()
     without = [
         name
@@ -86,6 +88,8 @@ def test_every_loss_is_there_and_reaches_every_parameter(base: str, place: str) 
     zeros = ("base.box_heads", "base.reference_points")
     if base == "mttr":
         zeros = ("base.queries", "base.decoder.0.self_attn", "base.decoder.0.norm1")
+    if base == "samwise":
+        zeros = ("base.backbone.memory.encoder.memory_fuser",)
     assert all(name.startswith(zeros) or "in_proj_bias" in name for name in without), without
 
 
@@ -97,7 +101,11 @@ def test_without_any_object_only_scores_are_trained_and_all_weights_take_part(ba
     nothing = Targets(torch.zeros(0, 2, *SIZE, dtype=torch.bool), -1, torch.zeros(2).bool())
     losses = criterion(model)(run(model, clips()), [nothing] * 2)
     positive = {name for name, value in losses.items() if value > 0}
-    assert positive == {"reference", "reference_0", "total"}
+    # SAMWISE has no score to lower, so its one mask learns to be empty.
+    trained = (
+        {"focal", "dice", "intersection"} if base == "samwise" else {"reference", "reference_0"}
+    )
+    assert positive == trained | {"total"}
     losses["total"].backward()
     assert not [n for n, p in model.named_parameters() if p.requires_grad and p.grad is None]
 
@@ -134,7 +142,8 @@ def test_mixed_precision_is_close(base: str) -> None:
         with torch.autocast("cpu", torch.bfloat16):
             output = run(model, clips())
             rows = torch.arange(2)
-            refined = model.base.refine(output.long[-1], rows, rows, output.selected)
+            queries = rows % model.base.params.num_queries
+            refined = model.base.refine(output.long[-1], rows, queries, output.selected)
     mixed = output.long[-1]
     assert {x.dtype for x in (*parts(mixed), refined)} == {torch.float32}
     largest = float((full.masks - mixed.masks).abs().max())

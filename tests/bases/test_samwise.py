@@ -26,6 +26,7 @@ from fixtures.small_models import (
     random_targets,
     sentence_ids,
     small_clips,
+    small_model,
 )
 from fixtures.tiny_training import ROOT, changed
 from torchvision.transforms import Resize
@@ -36,8 +37,10 @@ from losh.bases.samwise.objective import IGNORED, ClipObjective, switch_labels
 from losh.bases.samwise.parameters import Losses
 from losh.bases.samwise.sam2 import _random
 from losh.bases.samwise.text import StagedText
+from losh.checks.named_files import named_files, require_file
 from losh.core.configuration import check_params
 from losh.core.media.resizing import TorchvisionSize
+from losh.core.params.risks import risks
 from losh.core.recipes import recipe_values
 from losh.data.clips.augmentation import local_window
 from losh.errors import UserError
@@ -46,6 +49,7 @@ from losh.inference.options import Options
 from losh.inference.shorter_chunks import within_memory
 from losh.networks.losh.structures import LayerPred, Targets, TextIds
 from losh.networks.pretrained.hiera import trim_attention
+from losh.networks.pretrained.weights import find_weights
 from losh.train.criterion import Criterion
 
 CPU, SIZE = torch.device("cpu"), (64, 128)
@@ -185,6 +189,20 @@ def test_the_correction_heads_labels():
     assert switch_labels(tracked, fresh, scores).tolist() == [0, 1, IGNORED, 0, IGNORED, 0]
 
 
+def test_the_published_loss_includes_the_padding_of_a_batch():
+    def focal(side, targets):
+        objective = small_model(base="samwise", side=side).base.objective()
+        pred = LayerPred(torch.zeros(2, 1, 1, 1), logits[:, :, None])
+        return float(objective.losses(pred, logits, targets, [], (64, 64))["focal"].sum)
+
+    logits = torch.full((2, 1, 64, 64), -20.0)
+    logits[0, :, 32:48] = 20.0  # below the first picture, and inside the second
+    wide, tall = (Targets(torch.zeros(1, 1, *x), 0, 0) for x in ((32, 64), (48, 40)))
+    padded = Targets(torch.zeros(1, 1, 48, 64), 0, 0)
+    assert focal(64, [wide, tall]) == focal(64, [padded, padded]) > 1
+    assert focal(None, [wide, tall]) < 1e-6
+
+
 def test_a_perfect_mask_costs_nothing_at_any_size_and_a_switch_counts_twice():
     truth = torch.zeros(1, 2, 43, 64)
     truth[..., 30:, 10:] = 1
@@ -261,6 +279,8 @@ def test_the_files_options_tell_whether_its_correction_head_was_trained():
         ({"train.consistency.levels": [0, 1]}, "frozen", {"train.consistency.levels": [2]}),
         ({"model.backbone.name": "resnet50"}, "SAM 2", {"model.backbone.name": "sam2_t"}),
         ({"model.base": "sgmg"}, "only model.base samwise", {"model.base": "samwise"}),
+        ({"train.backbone_frozen_stages": 4}, "0 or 3", {"train.backbone_frozen_stages": 3}),
+        ({"trial": 2}, "trial", {"trial": 3}),
     ],
 )
 def test_settings_that_cannot_train_are_refused_with_a_fix(changes, cause, fix):
@@ -269,6 +289,36 @@ def test_settings_that_cannot_train_are_refused_with_a_fix(changes, cause, fix):
         check_params(values)
     assert fix.items() <= error.value.fixes[0].items()
     check_params(changed(values, **error.value.fixes[0]))
+
+
+@pytest.mark.parametrize(
+    ("changes", "key"),
+    [
+        ({"train.short_side": 512, "train.long_side": 512}, "samwise.side"),
+        ({"samwise.side": 512}, "train.long_side"),
+    ],
+)
+def test_a_square_that_is_not_the_frames_size_gets_a_warning(changes, key):
+    values = recipe_values("samwise_mevis", ROOT / "recipes")
+    assert not [*risks(check_params(values))]
+    values = changed(values, **changes)
+    assert next(risks(check_params(values)))[1][key] == 512
+    for _ in range(2):
+        for _, fix in risks(check_params(values)):
+            values = changed(values, **fix)
+    assert not [*risks(check_params(values))]
+
+
+@pytest.mark.parametrize("key", ["model.backbone.checkpoint", "model.text_encoder"])
+def test_a_file_is_not_taken_for_a_name_on_the_hub(key, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "sam2_hiera_tiny.pt").touch()
+    values = recipe_values("samwise_pretrain_refcoco", ROOT / "recipes")
+    (named,) = named_files(check_params(changed(values, **{key: "sam2_hiera_tiny.pt"})))
+    with one_line_error(key, "is one file", "folder"):
+        require_file(named, tmp_path / "model")
+    with one_line_error(key, "is one file", "format of transformers"):
+        find_weights("sam2_hiera_tiny.pt", key)
 
 
 @builds

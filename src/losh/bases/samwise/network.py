@@ -180,7 +180,7 @@ class Pipeline(RVOSPipeline):
         return self.correction_head if is_used and bank.frame >= FIRST_CORRECTION else None
 
     def objective(self) -> ClipObjective:
-        return ClipObjective(self.params.losses)
+        return ClipObjective(self.params.losses, pads=self.params.side is not None)
 
     def mask_rule(self, protocol: str) -> MaskRule:
         return EnlargeAndCut() if protocol == "refcoco" else EnlargeCutAndResize()

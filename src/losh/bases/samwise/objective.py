@@ -20,14 +20,17 @@ _FEW_PIXELS = 50
 class ClipObjective(Objective):
     """Losses of whole clips, averaged over the sentences.
 
-    Masks are compared at the clip's size. The release pads the targets to a multiple of 32 px and
-    stretches its predictions over them, which shifts them unless the sides are such multiples.
+    The release pads the targets to a multiple of 32 px and stretches its predictions over them,
+    which shifts them unless the sides are such multiples. We do not.
+
+    Args:
+        pads: compare masks at the batch's largest size, as the release; False: at each clip's own.
     """
 
     stacks = True
 
-    def __init__(self, weights: Losses) -> None:
-        self.weights = weights
+    def __init__(self, weights: Losses, pads: bool = False) -> None:
+        self.weights, self.pads = weights, pads
 
     def count(self, targets: list[Targets]) -> dict[str, float]:
         return super().count(targets) | {"clips": float(len(targets))}
@@ -46,7 +49,11 @@ class ClipObjective(Objective):
         size: tuple[int, int],
     ) -> dict[str, Loss]:
         """See Objective. `pred.state` holds the correction head's logits and labels, if it ran."""
-        runs = [[*run] for _, run in groupby((t.masks for t in targets), Tensor.size)]
+        truths = [t.masks for t in targets]
+        if self.pads and len({x.shape for x in truths}) > 1:
+            height, width = (max(x.shape[axis] for x in truths) for axis in (2, 3))
+            truths = [F.pad(x, (0, width - x.shape[3], 0, height - x.shape[2])) for x in truths]
+        runs = [[*run] for _, run in groupby(truths, Tensor.size)]
         of_runs = []
         for logits, run in zip(resized(masks, size).split([*map(len, runs)]), runs, strict=True):
             truth = torch.cat(run)

@@ -41,6 +41,8 @@ from losh.core.params.training import (
 )
 from losh.core.params.zero_shot import ZeroShotParams
 
+_TRIALS = 3, 1000
+"""The least and the most of `trial`."""
 _BACKBONE_OF = {"embedded": "video_swin", "torchvision": "video_swin_t", "timm": "timm/resnet18"}
 """Each source of pretrained weights, with a backbone that it has."""
 
@@ -66,9 +68,19 @@ class Params(Section):
     """Stage find_candidates: zero-shot models, if train.start_from or train.fallback names one."""
     evaluate: EvaluateParams
     """Stage evaluate."""
-    trial: int | None = Field(default=None, ge=3, le=1000)
+    trial: int | None = Field(default=None, ge=_TRIALS[0], le=_TRIALS[1])
     """N: try N videos per split and N steps, and estimate the full run's time; null: the full run.
     Use it as `dvc exp run --temp -S trial=8`."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _trial_fits(cls, values: Any) -> Any:
+        # Else check advises the committed null, which starts the whole training.
+        trial = values.get("trial") if isinstance(values, dict) else None
+        if isinstance(trial, int | float) and not _TRIALS[0] <= trial <= _TRIALS[1]:
+            what = "trial is {}, and takes {} to {}".format(trial, *_TRIALS)
+            raise Conflict(what, {"trial": _TRIALS[trial > _TRIALS[1]]})
+        return values
 
     @property
     def pipeline(self) -> PipelineParams:
@@ -306,10 +318,12 @@ class Params(Section):
                     {"model.backbone.stages": None},
                 )
         if self.train.backbone_frozen_stages > levels:
+            is_whole = self.pipeline.needs_sam2  # it cannot be cut
             raise Conflict(
                 f"train.backbone_frozen_stages is {self.train.backbone_frozen_stages}, but "
-                f"{self.model.backbone.name} has {levels} stages",
-                {"train.backbone_frozen_stages": levels - 1},
+                f"{self.model.backbone.name} has {levels} stages. "
+                f"Take 0 {'or' if is_whole else 'to'} {levels}",
+                *({"train.backbone_frozen_stages": n} for n in (levels - 1 + is_whole, 0)),
             )
         adapted = self.pipeline.adapted_levels
         is_adapted = any(level in adapted for level in self.train.consistency.levels)

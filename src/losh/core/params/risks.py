@@ -35,6 +35,8 @@ def risks(params: Params) -> Iterator[tuple[str, Settings]]:
                 "too few for RAFT's published ones",
                 {"flow.iterations": _USUAL_ITERATIONS},
             )
+    if params.pipeline.needs_sam2 and (side := getattr(params.pipeline, "side", None)):
+        yield from _risks_of_side(params, side)
     has_start = train.start.file and not train.start.is_embedded
     if model.has_own_base or (has_start and "base.backbone" not in train.start_without):
         return
@@ -53,10 +55,7 @@ def risks(params: Params) -> Iterator[tuple[str, Settings]]:
 
 
 def require_text_rate(params: Params) -> None:
-    """Refuse, by a UserError, to train another text encoder at the rate of the embedded one.
-
-    A params.yaml of an earlier release holds that number, although its user never chose it.
-    """
+    """Refuse, by a UserError, to train another text encoder at the rate of the embedded one."""
     name, key = params.model.text_encoder, "train.text_encoder_learning_rate"
     is_trained = params.train.epochs and params.pipeline.reads_frames
     is_inherited = params.train.text_encoder_learning_rate == EMBEDDED_TEXT_RATE
@@ -67,6 +66,23 @@ def require_text_rate(params: Params) -> None:
             f"Set it to null for {PRETRAINED_TEXT_RATE:g}, to 0, or to any other rate",
             {key: None},
         )
+
+
+def _risks_of_side(params: Params, side: int) -> Iterator[tuple[str, Settings]]:
+    """Yield a square of SAMWISE that the frames do not fill, or exceed."""
+    changes = params.train.augmentation
+    key = "train.augmentation.long_side" if changes.long_side else "train.long_side"
+    longest = changes.long_side or params.train.long_side
+    if (fitting := -(-longest // 64) * 64) < side:
+        what = f"{key} is {longest}, but frames are padded to samwise.side {side}"
+        yield f"{what}, which takes the time of that size", {"samwise.side": fitting}
+    sides = {key: longest, "train.short_side": params.train.short_side}
+    sides |= {
+        f"evaluate.{x}": getattr(params.evaluate, x) or 0 for x in ("long_side", "short_side")
+    }
+    if larger := [name for name, value in sides.items() if value > side]:
+        what = f"samwise.side {side} only pads, and {larger[0]} allows {sides[larger[0]]} px"
+        yield what, dict.fromkeys(larger, side)
 
 
 def _risks_of_augmentation(params: Params) -> Iterator[tuple[str, Settings]]:
