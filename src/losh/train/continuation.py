@@ -128,8 +128,6 @@ def _obstacle(run: Run, other: Run, done: int, new: TrainParams, steps: int) -> 
             return f"under train.schedule {new.schedule} every rate depends on train.epochs"
         if unsaved := _progress(other).get("unsaved"):
             return f"its checkpoint lacks {few_of(unsaved)}, which changed during that training"
-        if not other.files:  # its best epoch may be one that a longer training does not validate
-            return "an earlier release trained it"
     elif other.is_finished and set(new.kept_epochs) - set(old.kept_epochs):
         return "it did not keep the epochs of train.keep_every"
     before, now = (max(1, warmup_steps(one.epochs * steps, one)) for one in (old, new))

@@ -111,7 +111,7 @@ def without_held_out(samples: list[Sample], held_out: set[tuple[str, str]]) -> l
 
 
 def footage_of(samples: list[Sample], root: Path) -> set[str]:
-    """Return the `footage` of the samples' videos. Frames of earlier releases have none."""
+    """Return the `footage` of the samples' videos, where their frames' index has it."""
     stores = {name: FrameStore(root / "frames" / name) for name in {s.dataset for s in samples}}
     rows = (stores[sample.dataset].videos[sample.video] for sample in samples)
     return {row["footage"] for row in rows if "footage" in row}

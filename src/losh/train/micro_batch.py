@@ -79,8 +79,6 @@ class MicroBatching:
             self._record = {}
         if not resumes:
             self._record.pop("first", None)
-        elif self._record:
-            self._record.setdefault("first", self.chosen)  # earlier releases' records lack it
         limit, self._why_limited = self._earlier_limit()
         self._settings = _settings(share, params.checkpoint_blocks, limit, params.micro_batch)
         self._fastest = _settings(share, params.checkpoint_blocks, None, params.micro_batch)[0]

@@ -40,9 +40,9 @@ class Run:
 
     folder: Path
     inputs: dict[str, Any]
-    """Its `run_inputs`; empty for the first releases."""
+    """Its `run_inputs`."""
     files: dict[str, str] = field(default_factory=dict)
-    """Its `CacheKey.files`; empty up to 0.6.0."""
+    """Its `CacheKey.files`."""
     job: str | None = None
     """The Slurm job that ran it last."""
     code_changes: list[dict[str, Any]] = field(default_factory=list)

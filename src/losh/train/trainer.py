@@ -186,7 +186,7 @@ class Trainer:
         self._unread: tuple[list[str], Callable[[], list[float]], str] | None = None
         self._first_step = self._global_step + 1
         self._attributes: ChangedAttributes | None = None
-        self._stored_attributes = state.get("attributes", []) if state else []
+        self._stored_attributes = state["attributes"] if state else []
         if self.progress.epoch < params.epochs:
             self.progress.drop_final_validation(params.validation_every, batches.steps)
 
@@ -235,12 +235,11 @@ class Trainer:
                 f"{self.state_path}",
             ) from None
         self.model.load_state_dict(state["model"], strict=False)
-        for name in self.saved_too.keys() & state.get("saved_too", {}).keys():
+        for name in self.saved_too.keys() & state["saved_too"].keys():
             self.saved_too[name].load_state_dict(state["saved_too"][name])
         for group, own in zip(self.optimizer.param_groups, settings, strict=True):
             group.update(own, lr=group["lr"])  # the last step's rate is logged; each step sets one
-        # Without fp16 the scale is 1; earlier releases' checkpoints say no more than that.
-        if self.scaled and state.get("scaled", state["scaler"]["scale"] != 1):
+        if self.scaled and state["scaled"]:
             learnt = {key: state["scaler"][key] for key in ("scale", "_growth_tracker")}
             self.scaler.load_state_dict(self.scaler.state_dict() | learnt)
 

@@ -21,10 +21,10 @@ from losh.errors import UserError
 from losh.networks.losh.header import MAX_BYTES, METADATA, config_in
 
 FORMAT = 10
-"""The configuration's `format`. Formats 1 to 3 lack that key (docs/reference/upgrading.md)."""
+"""The configuration's `format`; see docs/reference/upgrading.md."""
 FROZEN = "frozen_encoders"
 _ALIASES = "aliases"
-"""Each further name of a shared weight -> the name that it is stored under. Since format 10."""
+"""Each further name of a shared weight -> the name that it is stored under."""
 _SPARE_WEIGHTS = 50_000_000
 """What a network may have beyond twice its file's. So small a misfit is built, and then named."""
 ADVICE = (
