@@ -34,7 +34,7 @@ def all_to_fetch(params: Params, start: Path) -> str:
     if not (way := _way_to(start)):
         return ""
     lines = [f"{start}: {way}", *_datasets(params), *_weights(params)]
-    return "\n  ".join(["This run needs:", *lines])
+    return "\n  ".join(["This run needs:", *lines]) + "\nThen run it again"
 
 
 def _way_to(start: Path) -> str:

@@ -251,7 +251,7 @@ def load_model(
     # A pass through a user's network may leave a state in it, or meet tensors that it drew.
     probed = partial(_rebuilt, config, state) if params.has_own_base else model.eval
     record = config.pop(PROBE, None)
-    if same_code and not record and params.text_encoder == "embedded":  # all such files are small
+    if same_code and not record and params.text_encoder == "embedded":  # as the starts have
         record = embedded_record(state)
     if same_code and record and computes_otherwise(record, probed, state):
         raise UserError(
