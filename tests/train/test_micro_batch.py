@@ -267,7 +267,7 @@ def test_validation_halves_its_batch_and_loses_no_sample(tiny_data, tmp_path, mo
     [
         ({}, False, None, 4),
         ({}, True, 4, 4),
-        ({}, True, None, 1),
+        ({"first": {"micro_batch": 1, "checkpointing": True}}, True, None, 1),
         ({"first": {"micro_batch": 4, "checkpointing": False}}, True, None, 4),
         ({"device": "Tesla V100"}, True, None, 4),
         ({"limit": {"micro_batch": 2, "checkpointing": False}}, False, 4, 2),

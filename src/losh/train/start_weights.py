@@ -335,7 +335,7 @@ def _require_same_backbone(
     # SAM 2 is mostly frozen, so its weights tell it under any name.
     if params.pipeline.needs_sam2 and all(torch.equal(state[x], weights[x]) for x in shared):
         return
-    keep, keeping = f"set {_CHECKPOINT} to null", {_CHECKPOINT: None}
+    keep, keeping = f"set {_CHECKPOINT} to null", dict[str, Any]({_CHECKPOINT: None})
     if any(_is_of(name, [_OBJECT_SCORE]) for name in weights.keys() - shared):
         keep, keeping = "name the SAM 2 that it was made from", {_CHECKPOINT: named.own_weights}
     raise UserError(
