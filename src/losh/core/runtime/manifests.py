@@ -29,11 +29,11 @@ class Manifest:
     digests: dict[str, str]
     """By part; see `digests_of`. Empty: the output has no manifest."""
     objects: dict[str, str] = field(default_factory=dict)
-    """Of a dataset's masks: each sentence's cell `object` in the table."""
+    """Of a dataset's masks: each sentence's cell `object` in the table. In masks.zip, by folder."""
     made_of: dict[str, str] = field(default_factory=dict)
     """Of a batch's output: the digests by which a later run skips it."""
     sentences: dict[str, str] = field(default_factory=dict)
-    """Of the folder of --masks: each sentence by its number, from 1."""
+    """Of the folder of --masks: each sentence by its number, from 1. In masks.zip, by folder."""
 
     def write(self, file: Path) -> None:
         """Write it, whole or not at all."""
