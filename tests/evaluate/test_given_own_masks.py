@@ -11,8 +11,8 @@ import pytest
 import tifffile
 from fixtures.dataset_fixtures import write_palette
 from fixtures.own_folder_fixture import make_own_folder
-from fixtures.read_masks import given, read, refused
-from fixtures.scored_datasets import masks_as_model, score, take_dataset
+from fixtures.read_masks import given, read, refused, table
+from fixtures.scored_datasets import OUT, masks_as_model, score, take_dataset
 from fixtures.tiny_training import TINY_FRAMES
 from PIL import Image
 
@@ -353,3 +353,98 @@ def test_the_stage_scores_a_folders_own_masks_as_perfect(capsys):
     scores = score(masks_as_model(str(make_own_folder(Path("again")) / "masks")))
     assert scores["j_and_f"] == scores["mean_iou"] == 1
     assert "label maps" in capsys.readouterr().out
+
+
+SIGNED = [
+    ("the CD4+ cell", "the CD4- cell"),
+    ("the CD4- cell", "the CD4 cell"),
+    ("the CD4⁺ cell", "the CD4⁻ cell"),
+    ("the box at -5", "the box at 5"),
+    ("cells > 5 mm", "cells < 5 mm"),
+    ("the # key", "the * key"),
+    ("the 5% dish", "the 5 dish"),
+    ("the .5 mark", "the 5 mark"),
+    ("the 1.5 mark", "the 1-5 mark"),
+    ("the 5' end", "the 5 end"),
+    ("the ♀ fly", "the ♂ fly"),
+]
+
+
+@pytest.mark.parametrize(("text", "other"), SIGNED)
+def test_signs_tell_sentences_apart(text, other):
+    sentences = [("a", text, "1"), ("a", "a third box", "3")]
+    write(lambda text, *_: text.title().replace(" ", "_"), sentences)
+    label([("a", other, "2"), *sentences])
+    for path in "theirs", write_results(sentences):
+        refused("lacks 2 of 6", f"a/{other}/0.png", path=path)
+        assert read(path, "skip")[0] == 2 / 3
+    label([("a", other, "1"), sentences[1]])  # reworded
+    for path in "theirs", "theirs.json":
+        refused("lacks 2 of 4", path=path)
+
+
+@pytest.mark.parametrize(("text", "other"), [("cell A", "cell a"), ("the cell!", "the cell?")])
+def test_a_folder_with_one_sentences_spelling_serves_no_other_object(text, other):
+    label(rows := [("a", text, "1"), ("a", other, "2"), ("a", f"{text}.", "1")])
+    write(lambda text, *_: text, rows[:1])
+    refused("lacks 2 of 4", f"a/{other}/0.png")
+    write(lambda text, *_: text, rows[1:2])
+    assert read() == (1, "")
+
+
+@pytest.mark.parametrize(
+    ("text", "name", "is_noted"),
+    [
+        ("the t-shirt; left!", "The_T_Shirt_Left", False),
+        ("the CD4- cell no. 7", "the-cd4--cell-no-7", False),
+        ("the CD4− cell", "the CD4- cell", False),
+        ("the 1/2 box", "the 1 2 box", False),
+        ("cells > 1.5 mm", "cells 1.5 mm", True),  # as Windows needs it
+        ("cells > 1.5 mm", "cells-1-5-mm", True),
+    ],
+)
+def test_a_folders_name_may_lack_signs_that_tell_nothing_apart(text, name, is_noted):
+    label([("a", text, "1")])
+    write(lambda *_: name, [("a", text, "1")])
+    iou, notes = read()
+    assert iou == 1 and ("signs" in notes) == is_noted
+
+
+def test_a_name_without_signs_serves_neither_of_two_sentences_with_signs():
+    label(rows := [("a", "cells > 5 mm", "1"), ("a", "cells < 5 mm", "2")])
+    write(lambda *_: "cells 5 mm", rows[:1])
+    refused("lacks 4 of 4")
+
+
+def score_stored(path):
+    """Run the stage on given masks; it writes them again as its own zip."""
+    Path("data/short_text").mkdir(exist_ok=True)
+    table().assign(short_text="box").to_csv("data/short_text/d.csv", index=False)
+    return score(masks_as_model(str(path)))
+
+
+@pytest.mark.parametrize("labelled", [None, (1, 2)])
+def test_our_zip_names_its_sentences(labelled):
+    swapped = [(*row[:2], cell) for row, cell in zip(ROWS, "21312", strict=True)]
+    write(lambda text, *_: text, swapped, labelled or range(4))
+    label(frames=4, labelled=labelled)
+    assert score_stored("theirs")["mean_iou"] == 1 / 5
+    shutil.unpack_archive(shutil.copy(OUT / "masks.zip", "ours.zip"), "unpacked/below")
+    reworded = [("a", "the pink box", "1"), *ROWS[1:]]
+    for path in "ours.zip", "unpacked":
+        for rows in ROWS, SORTED:
+            label(rows, frames=4, labelled=labelled)
+            assert read(path) == (1 / 5, "")
+        label([("a", "a new box", "2"), *ROWS], frames=4, labelled=labelled)
+        refused("lacks", "a/a new box/", path=path)
+        assert read(path, "skip")[0] == 1 / 6
+        label(reworded, frames=4, labelled=labelled)
+        refused("lacks", "a/the pink box/", "the red box", path=path)
+
+
+def test_our_zip_tells_the_objects_of_one_sentence_apart():
+    label(rows := [("a", "a box", "1"), ("a", "a box", "2")])
+    score_stored(write_results(rows))
+    shutil.copy(OUT / "masks.zip", "ours.zip")
+    label(rows[::-1])
+    assert read("ours.zip") == (1, "")

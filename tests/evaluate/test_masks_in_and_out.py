@@ -53,6 +53,8 @@ def test_our_masks_read_back_give_the_same_scores(kind, name, key, untrained):
     had_zip = (OUT / "submission.zip").exists()
     with zipfile.ZipFile(shutil.copy(OUT / "masks.zip", "ours.zip")) as archive:
         assert name in archive.namelist()
+        # A server gets nothing but masks, from whichever zip is uploaded.
+        assert all(one.endswith(".png") for one in archive.namelist()) == had_zip
     read = flat(score(masks_as_model("ours.zip"), pictures=1))
     assert read.pop("given_masks") == "ours.zip"
     # Only a model's masks are submitted.

@@ -5,6 +5,7 @@ read it. DAVIS's scorer reads label maps instead, `SET/VIDEO/FRAME.png`.
 """
 
 import io
+import json
 import os
 import unicodedata
 import zipfile
@@ -19,6 +20,7 @@ from typing import Any
 
 import cv2
 import numpy as np
+import pandas as pd
 from PIL import Image
 
 from losh.core.dataset_traits import traits_of
@@ -29,7 +31,7 @@ from losh.core.media.tiffs import TIFFS
 from losh.core.reuse.digests import files_below
 from losh.core.runtime.files import OpenFiles, add_to_zip, atomic_write
 from losh.core.runtime.limits import check_size
-from losh.core.runtime.manifests import read_manifest
+from losh.core.runtime.manifests import Manifest, read_manifest
 from losh.core.runtime.user_files import parse_json, read_limited
 from losh.errors import UserError, reason
 from losh.evaluate.mask_pixels import THRESHOLD, is_soft, values_of
@@ -72,6 +74,11 @@ class MaskNames:
     def folder(self) -> str:
         """The folder above the videos in a written zip, with its slash."""
         return _FOLDERS.get(self._benchmark, "")
+
+    @property
+    def is_for_server(self) -> bool:
+        """Whether the benchmark's server takes a zip of these names."""
+        return self._benchmark in ("youtube_vos", "mevis")
 
     @property
     def _benchmark(self) -> str:
@@ -117,13 +124,41 @@ def label_png(labels: np.ndarray) -> bytes:
     return file.getvalue()
 
 
-def merge_submissions(parts: Iterable[Path], path: Path) -> None:
-    """Join the PNG files of any number of zips into one, ordered by name, one entry at a time."""
+def manifests_of(index: dict[str, Any], table: pd.DataFrame) -> dict[str, Manifest]:
+    """Return what each video's folder in masks.zip holds: its folders' sentences and objects.
+
+    A benchmark with a server gets none: its ids are fixed, and its zip may be uploaded.
+    """
+    names, manifests = MaskNames(index), dict[str, Manifest]()
+    for row in () if names.is_for_server else table.itertuples():
+        video, _, folder = (names.folder + names.expression(row)).rpartition("/")
+        manifest = manifests.setdefault(video, Manifest({}))
+        manifest.sentences[folder], manifest.objects[folder] = row.text, row.instance
+    return manifests
+
+
+def _manifest_name(output: PurePosixPath) -> str:
+    return f"{output.with_name(f'.{output.name}')}.sha256"
+
+
+def merge_submissions(
+    parts: Iterable[Path], path: Path, manifests: Mapping[str, Manifest] | None = None
+) -> None:
+    """Join the PNG files of any number of zips into one, ordered by name, one entry at a time.
+
+    Args:
+        manifests: see `manifests_of`. Those of videos with masks are added.
+    """
     opened = lru_cache(maxsize=64)(zipfile.ZipFile)  # a process may not open thousands of files
     sources = {name: part for part in parts for name in opened(part).namelist()}
     with atomic_write(path) as whole, zipfile.ZipFile(whole, "w") as target:
         for name in sorted(name for name in sources if name.endswith(".png")):
             add_to_zip(target, name, opened(sources[name]).read(name))
+        videos = {name.rsplit("/", 2)[0] for name in sources}
+        for video, manifest in sorted((manifests or {}).items()):
+            if video in videos:
+                data = json.dumps(vars(manifest)).encode()
+                add_to_zip(target, _manifest_name(PurePosixPath(video)), data)
     opened.cache_clear()
 
 
@@ -329,10 +364,19 @@ class MaskFiles:
             return self._codes[file][1].sentence
         if not (path := PurePosixPath(file).parent).name:
             return ""
-        if path.name.isdecimal() and "/" in folder:
-            return self._manifest(path.parent).get("sentences", {}).get(path.name, "")
+        if "/" in folder:
+            listed = self._manifest(path.parent).get("sentences", {}).get(path.name, "")
+            if listed or path.name.isdecimal():
+                return listed
         sentences = self._manifest(path).get("sentences", {})
         return sentences.get("1", "") if len(sentences) == 1 else ""
+
+    def recorded_object(self, folder: str) -> str:
+        """Return the object that a folder of masks.zip was scored against; else ""."""
+        path = PurePosixPath(file := self._first(folder)).parent
+        if file in self._codes or "/" not in folder:
+            return ""
+        return self._manifest(path.parent)["objects"].get(path.name, "")
 
     def has_prompt(self, folder: str) -> bool:
         """Whether a folder's `sentence` may stand inside a prompt."""
@@ -355,9 +399,7 @@ class MaskFiles:
         if not self._zips:
             return vars(read_manifest(self.path / output))
         with suppress(UserError, KeyError, ValueError, TypeError):
-            stored = dict(
-                parse_json(self._bytes(f"{output.with_name(f'.{output.name}')}.sha256"), "")
-            )
+            stored = dict(parse_json(self._bytes(_manifest_name(output)), ""))
             return {"objects": {}} | {key: dict(value) for key, value in stored.items()}
         return {"objects": {}}
 

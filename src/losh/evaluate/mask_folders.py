@@ -9,15 +9,22 @@ import pandas as pd
 from losh.core.dataset_traits import traits_of
 from losh.core.media.decoding import NOTHING, natural
 from losh.core.runtime.limits import excerpt
+from losh.core.tables import tidy
 from losh.data.datasets.folder import ALL, object_name
 from losh.errors import UserError
 from losh.evaluate.mask_files import MaskFiles, MaskNames
-from losh.evaluate.mask_sentences import match_sentences, template_of, words_of
+from losh.evaluate.mask_sentences import (
+    match_sentences,
+    match_without_signs,
+    template_of,
+    words_of,
+)
 
 DAVIS_SETS = ("annot1", "annot1_full_video", "annot2", "annot2_full_video")
 """In the order of ReferFormer's table of sentences, which later methods use too."""
 _BY_OBJECT = "its folders are read as the objects of the column `object`"
 _IN_ORDER = "its folders {}, ... are read as each video's sentences in order"
+_WITHOUT_SIGNS = "folders serve sentences whose signs their names lack"
 Key = tuple[str, str, str]
 _Naming = dict[Key, tuple[str, ...]]
 
@@ -133,6 +140,11 @@ class MaskFolders:
             has_prompts = any(name in prompts for name in present)
             around = template if has_prompts else frozenset[str]()
             found = match_sentences((row.text for row in rows), texts, around)
+            names = {name: text for name, text in texts.items() if not recorded[name]}
+            loose = match_without_signs((row.text for row in rows), names)
+            if loose.keys() - found.keys() and _WITHOUT_SIGNS not in self.notes:
+                self.notes.append(_WITHOUT_SIGNS)
+            found = loose | found
             if not (found or any(recorded[name] for name in present)):
                 continue
             if has_prompts and not self._is_own and any(row.text not in found for row in rows):
@@ -141,17 +153,26 @@ class MaskFolders:
             seen, meant = Counter[str](), dict[str, str]()
             for row in rows:
                 key, folders = expression_key(row), found.get(row.text, [])
+                if self._is_own:
+                    folders = self._of_its_object(row, folders, texts)
                 if not folders:
                     is_object = not row.instance.isdecimal() and row.instance in self._below[video]
                     self.of[key] = (f"{video}/{row.instance}" if is_object else folder_for(row),)
                     continue
-                # Only their order tells the folders of one sentence apart.
+                # Only their order tells the other folders of one sentence apart.
                 usual = [x[key] for x in namings.values() if x[key] in folders and not self._is_own]
                 self.of[key] = (*usual, folders[seen[row.text] % len(folders)])[:1]
                 seen[row.text] += 1
                 is_other = meant.setdefault(row.text, row.instance) != row.instance
-                if is_other and len(folders) > 1:
+                if is_other and len(folders) > 1 and not files.recorded_object(folders[0]):
                     self.numbered.add(video)
+
+    def _of_its_object(self, row: Any, folders: list[str], texts: dict[str, str]) -> list[str]:
+        """Narrow the folders of a row's words to those that are not plainly another object's."""
+        spelt = [(tidy(one.text), one.instance == row.instance) for one in self.rows[row.video]]
+        others = {text for text, _ in spelt} - {text for text, is_same in spelt if is_same}
+        folders = [name for name in folders if tidy(texts[name]) not in others]
+        return [x for x in folders if self._files.recorded_object(x) == row.instance] or folders
 
     def _take_published(self, videos: list[str], namings: dict[str, dict[Key, str]]) -> None:
         """Serve a benchmark's videos by the one numbering that leaves over the fewest folders."""

@@ -117,7 +117,8 @@ class MaskLayout:
             if not moved or any(left for _, left in read.values()):
                 continue
             rival = sum(len(wanted[name] & read[name][0].keys()) for name in given)
-            if rival < found or self._files.is_ours(moved[0]):
+            is_ours = self._files.recorded_object(moved[0]) or self._files.is_ours(moved[0])
+            if rival < found or is_ours:
                 continue
             video, row = folders[moved[0]], self._videos[folders[moved[0]]]
             start, end = (self._names.frame(video, t) for t in (0, row["num_frames"] - 1))

@@ -1,6 +1,8 @@
 """Match sentences with the texts that given masks carry: names of folders, records and prompts."""
 
 import re
+import unicodedata
+from collections import Counter
 from collections.abc import Iterable, Mapping
 
 from losh.core.media.decoding import natural
@@ -12,6 +14,17 @@ _OF_PROMPTS = {
     *("with", "in", "of", "for", "this", "the"),
 }
 """Words that may stand around a sentence without changing what it means."""
+_WORD_OR_SIGN = re.compile(
+    r"""\w+ | [#%&@*^‰″§†]
+    | (?<=\d)[.,:-](?=\d) | (?<![\w.])\.(?=\d)  # within a number
+    | (?<![^\s(])- | -(?!\w)  # a minus, unlike the hyphen of "t-shirt"
+    | (?<=\b\w)'(?!\w)  # a prime
+    """,
+    re.VERBOSE,
+)
+_SYMBOLS = ("Sm", "Sc", "So")
+"""Unicode's categories of further signs, such as + < $ °."""
+_PLAIN = str.maketrans("_−–‐‑⁻⁺′’", " -----+''")
 
 
 def words_of(text: str) -> tuple[str, ...]:
@@ -19,9 +32,17 @@ def words_of(text: str) -> tuple[str, ...]:
     return tuple(re.findall(r"[^\W_]+", tidy(text).casefold()))
 
 
+def words_and_signs(text: str) -> tuple[str, ...]:
+    """Return the words of a text, and the signs that change its meaning: "CD4+" is not "CD4-"."""
+    text = re.sub(r"</?([a-z]+)>", r" \1 ", tidy(text).casefold()).translate(_PLAIN)  # "<image>"
+    found = {match.start(): match[0] for match in _WORD_OR_SIGN.finditer(text)}
+    found |= {n: x for n, x in enumerate(text) if unicodedata.category(x) in _SYMBOLS}
+    return tuple(found[n] for n in sorted(found))
+
+
 def template_of(prompts: Iterable[str]) -> frozenset[str]:
-    """Return the words that a method's prompts may add to its sentences."""
-    words = [frozenset(words_of(prompt)) for prompt in prompts]
+    """Return the words and signs that a method's prompts may add to its sentences."""
+    words = [frozenset(words_and_signs(prompt)) for prompt in prompts]
     return frozenset(_OF_PROMPTS) | (frozenset.intersection(*words) if words else frozenset())
 
 
@@ -37,11 +58,11 @@ def match_sentences(
         texts: folder -> its text.
         template: the words that a text may have besides its sentence.
     """
-    words = {sentence: words_of(sentence) for sentence in sentences}
+    words = {sentence: words_and_signs(sentence) for sentence in sentences}
     known = {*words.values()}
     found: dict[tuple[str, ...], list[tuple[int, str]]] = {}
     for folder in sorted(texts, key=natural):
-        text = words_of(texts[folder])
+        text = words_and_signs(texts[folder])
         own = [n for n, word in enumerate(text) if word not in template]
         starts = range(own[0] + 1 if own else len(text))
         ends = range(own[-1] + 1 if own else 1, len(text) + 1)
@@ -53,5 +74,27 @@ def match_sentences(
         if some := found.get(key):
             closest = [folder for length, folder in some if length == min(some)[0]]
             exact = [folder for folder in closest if tidy(texts[folder]) == tidy(sentence)]
-            matches[sentence] = exact or closest
+            within = [folder for folder in closest if tidy(sentence) in tidy(texts[folder])]
+            matches[sentence] = exact or within or closest
+    return matches
+
+
+def match_without_signs(sentences: Iterable[str], names: Mapping[str, str]) -> dict[str, list[str]]:
+    """Return the folders whose names only lack signs of a sentence, as Windows needs it for `>`.
+
+    A sentence gets none if another has the same words with other signs.
+
+    Args:
+        names: folder -> its name.
+    """
+    alike: dict[tuple[str, ...], list[str]] = {}
+    for sentence in sentences:
+        alike.setdefault(words_of(sentence), []).append(sentence)
+    matches: dict[str, list[str]] = {}
+    for folder, name in names.items():
+        some = alike.get(words_of(name), [])
+        spaced = name if re.search("[ _]", name) else re.sub(r"(?<=\d)-(?=\d)", " ", name)
+        readings = {*map(words_and_signs, some)}
+        if len(readings) == 1 and Counter(words_and_signs(spaced)) <= Counter(*readings):
+            matches |= {sentence: [folder] for sentence in some}
     return matches
