@@ -28,7 +28,7 @@ from losh.evaluate.cases import samples_of_strips
 from losh.evaluate.given_masks import GivenMasks
 from losh.evaluate.learnt import learnt_videos, without_videos
 from losh.evaluate.main_scores import GIVEN, READ_AS
-from losh.evaluate.mask_files import MASKS_ZIP, merge_submissions
+from losh.evaluate.mask_files import MASKS_ZIP, manifests_of, merge_submissions
 from losh.evaluate.masks import KeptMasks
 from losh.evaluate.metric_names import require_free_names
 from losh.evaluate.protocols import Protocol, protocol_of
@@ -263,7 +263,10 @@ def _write_masks(setup: Setup, parts: list[Path]) -> None:
     """Join the masks of all processes' scored batches and videos in masks.zip, if asked."""
     (setup.out / MASKS_ZIP).unlink(missing_ok=True)  # DVC removes it, torchrun does not
     if setup.params.write_masks and parts:
-        merge_submissions([x for x in parts if x.suffix == ".zip"], setup.out / MASKS_ZIP)
+        manifests = manifests_of(setup.store.index, setup.expressions())
+        merge_submissions(
+            [x for x in parts if x.suffix == ".zip"], setup.out / MASKS_ZIP, manifests
+        )
 
 
 def _say_reused(name: str, title: str, total: int, scores: int, masks: int) -> None:
