@@ -99,6 +99,9 @@ class ExpressionRow:
     # What follows is not in the table.
     found: bool = True
     """Whether an annotated frame has a mask."""
+    empty: tuple[int, int] = field(default=(0, 0), kw_only=True)
+    """How many masks are empty, of how many: in frames that show the object or, without a truth,
+    in all. Given masks that are missing do not count."""
     is_absent: bool = field(default=False, kw_only=True)
     """Whether the one annotated frame lacks the object."""
     t_iou: float = 0.0
