@@ -126,6 +126,7 @@ def _score_sample(
         float(iou(*own)),
         *own,
         kind=kind,
+        empty=(int(not mask.any()), 1) if truth.any() and not predicted.is_gap else (0, 0),
         is_absent=is_absent,
         right_object=right,
         box_iou=box_iou(box_of(codes[best]), box_of(true_code)) if has_box else None,

@@ -74,6 +74,7 @@ class _Frame:
     jf: JF
     is_visible: bool
     is_predicted: bool
+    is_gap: bool
     metrics: dict[str, float]
     middle: ShownMask | None = None
     """In the frame that the report shows: the masks with those of the streams."""
@@ -239,6 +240,7 @@ class VideoScorer:
             outlined_j_and_f(*pair),
             is_visible=bool(true.any()),
             is_predicted=bool(predicted.any()),
+            is_gap=found.is_gap,
             metrics=measure_mask(predicted, true, void, where),
         )
         if t == annotated[len(annotated) // 2]:
@@ -271,6 +273,8 @@ def _row_of(row: Any, found: list[FrameMask], frames: list[_Frame]) -> Expressio
     both = [one.jf[0] for one in frames if one.is_visible and one.is_predicted]
     ious = [one.jf[0] for one in frames if one.areas]
     choices = [one.is_right for one in frames if one.is_right is not None]
+    blank = [not one.is_predicted for one in frames if one.is_visible and not one.is_gap]
+    blank = blank if frames else [not area(one.mask) for one in found]
     return ExpressionRow(
         row.video,
         row.expression_set,
@@ -291,6 +295,7 @@ def _row_of(row: Any, found: list[FrameMask], frames: list[_Frame]) -> Expressio
         missing_masks=sum(one.is_gap for one in found) or None,
         refused=next((one.refusal for one in found if one.refusal), None),
         found=any(one.is_predicted for one in frames),
+        empty=(sum(blank), len(blank)),
         t_iou=len(both) / either if either else 1.0,
         v_iou=sum(both) / either if either else 1.0,
         metrics=mean_metrics([one.metrics for one in frames]),
