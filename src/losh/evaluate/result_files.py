@@ -17,6 +17,7 @@ from losh.core.runtime.spreadsheets import write_table
 from losh.data.sample_digest import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
+from losh.evaluate.empty_masks import note_empty_masks
 from losh.evaluate.main_scores import (
     GAPS,
     LOWERED,
@@ -84,6 +85,7 @@ def write_result(setup: Setup, result: Result, metrics: Path) -> dict[str, Any]:
         print(
             f"evaluate: wrote the scores of {len(overlaps)} samples to {metrics}/eval/{name}.json"
         )
+    note_empty_masks(result.rows, f"of {name}")
     for mark in () if follows_check() else marks_of(summary):  # the stage report prints them
         print(f"note: the scores of {name} {mark}")
     return summary

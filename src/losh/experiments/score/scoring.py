@@ -17,6 +17,7 @@ from losh.core.runtime.plugin import has_tool
 from losh.core.runtime.progress import Progress
 from losh.errors import UserError, some_of
 from losh.evaluate.bootstrap import read_table
+from losh.evaluate.empty_masks import note_empty_masks
 from losh.evaluate.evaluation import score_model
 from losh.evaluate.main_scores import NOT_AS_RUN, SCORED, main_score
 from losh.evaluate.result_files import scores_of, write_rows
@@ -98,6 +99,7 @@ def _run(plan: Plan, dataset: Dataset) -> Scored:
         watching_reads(job) if is_watched else nullcontext(),
     ):
         setup, result = kind_of(job.model.path).part("scorer", score_model)(data, plan)
+        note_empty_masks(result.rows, f"of {plan.model.name} on {data.name}")
         write_rows(table := data.out / "expressions.csv", result.rows)
         scores, samples = scores_of(setup, result), read_table(table)
     if run and (why := _unlike_its_record(run, dataset, scores)):
