@@ -275,3 +275,35 @@ def test_parts_are_a_subject_in_training_and_beside_bolts():
 
 def test_an_earlier_model_of_nameless_parts_still_answers():
     assert ask("the leftmost part", {"the thing": {2: NINE[1], 3: NINE[2]}}) == ([2], [])
+
+
+MISREAD = """
+the disc that is [visible the longest]
+the discs [that left]
+the discs [left] at the end
+the disc to [its left]
+the discs that [move above average]
+the [medium] bright discs
+the disc with the largest [distance to] the centre
+the discs that [go dark]
+the discs wider [than tall]
+the discs [not as large as] the leftmost
+"""
+
+
+@pytest.mark.parametrize("row", MISREAD.strip().splitlines())
+def test_words_whose_rule_computes_something_else_are_refused_without_strict_mode(row):
+    before, words, after = row.replace("]", "[").split("[")
+    for phrases in None, ONE:
+        with pytest.raises(UserError, match=f'could change the mask: .*"{words}"'):
+            ask(before + words + after, phrases, frames=3)
+    assert ask(before + words + after, {"the disc": {}}, frames=3)[0] == []
+
+
+@pytest.mark.parametrize(
+    ("sentence", "meant"),
+    [("the discs that stay on the left", [1, 4, 7]), ("the disc that moves furthest left", [9])],
+)
+def test_a_likely_reading_is_answered_with_a_note(sentence, meant):
+    chosen, notes = ask(sentence, frames=6)
+    assert chosen == meant and any("is taken" in note for note in notes)

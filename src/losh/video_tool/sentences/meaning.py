@@ -241,12 +241,15 @@ class Sentence:
     """Which reading was taken where there are two."""
     guesses: tuple[str, ...] = ()
     """The doubts whose other reading is about as likely. Strict mode refuses them."""
+    misread: tuple[str, ...] = ()
+    """The guesses that are most likely wrong. They count as ignored words do."""
 
     @property
     def ignored(self) -> tuple[str, ...]:
-        """Says which words have no effect."""
+        """Says which words have no effect, or a wrong one."""
         unread = [f'"{" ".join(self.unread)}" is not understood'] if self.unread else []
-        return (*unread, *(one for one in self.doubts if one.endswith((IGNORED, UNRESTRICTED))))
+        idle = (one for one in self.doubts if one.endswith((IGNORED, UNRESTRICTED)))
+        return (*unread, *idle, *self.misread)
 
     @property
     def is_measurable(self) -> bool:

@@ -6,7 +6,7 @@ that say more than their rule computes are reported.
 """
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from losh.short_text import words as lists
@@ -70,30 +70,13 @@ _AMBIGUOUS = {
         r"throughout |(?:during|over|in) the (?:whole|entire) (?:video|clip) ",
     ),
     "for a place, not for a time": (r"middle of the (?:video|clip|footage) ",),
-    "for a length, not for a time": (
-        rf"(?:{_MOVES}|still|visible|present|frame|view|for) (?:the )?"
-        r"(?:most|more) (?:long|short) (?!distance|way)",
-    ),
-    "for a side of the frame": (
-        r"(?:that|which|has|have) left ",
-        r"(?<!the )(?<!most )(?<!moving )left (?=\w+ the (?:end|-1th) )",
-        rf"(?:its|their) {SIDE} ",
-    ),
     'for "not moving"': (rf"(?<!stay )(?<!stand )still (?={_PLACE})",),
     "for the whole path": (
         rf"{_MOVES} (?:the )?most (?:far )?(?:to the )?(?:{SIDE}|up|down) ",
         rf"{_MOVES} (?:to the )?(?:{SIDE}|up|down) (?:the )?most (?:far )?$",
     ),
     "for an area": (r"(?:diameter|radius) than |most \w+ (?:change|increase|decrease) ",),
-    "for a size": (
-        rf"(?:{_MOVES}|gr[eo]w\w*|shr\w+) (?:above|below) (?:average|median) (?!speed |in )",
-        rf"(?:medium|(?:above|below) average) (?={_ADJECTIVE} )",
-    ),
-    "for motion": (
-        r"distance (?:to|from) ",
-        rf"(?:go|went)\w* (?:more )?(?!fast|slow|long|short){_ADJECTIVE} ",
-        r"falls? (?:in|within|inside|outside|between|on|below|above) ",
-    ),
+    "for motion": (r"falls? (?:in|within|inside|outside|between|on|below|above) ",),
     "to compare objects, not moments": (r"more \w+ (?:at|by|in) the (?:start|end|-?1th frame) ",),
     "for the most isolated": (r"most far (?:away )?from (?:each other|one another) ",),
     "for a position": (r"same height ",),
@@ -104,14 +87,34 @@ _AMBIGUOUS = {
     "for all together": (r"(?:in|on|at|of|from|for) (?:each|every) (?!row |column |other )",),
     "for two objects": (rf"most (?!{_OPPOSITES})\w+ (?:and|,) most \w+ ",),
     "for the subject itself": (r"(?<!contact )(?:with|in|on) the (?:most )?\w+ ones? ",),
+    "to compare distances to the first landmark": (r"more (?:near|far) (?:to|from) .* than ",),
+}
+"""What the rules compute -> wordings that may mean something else."""
+_MISREAD = {
+    "for a length, not for a time": (
+        rf"(?:{_MOVES}|still|visible|present|frame|view|for) (?:the )?"
+        r"(?:most|more) (?:long|short) (?!distance|way)",
+    ),
+    "for a side of the frame": (
+        r"(?:that|which|has|have) left ",
+        r"(?<!the )(?<!most )(?<!moving )left (?=\w+ the (?:end|-1th) )",
+        rf"(?:its|their) {SIDE} ",
+    ),
+    "for a size": (
+        rf"(?:{_MOVES}|gr[eo]w\w*|shr\w+) (?:above|below) (?:average|median) (?!speed |in )",
+        rf"(?:medium|(?:above|below) average) (?={_ADJECTIVE} )",
+    ),
+    "for motion": (
+        r"distance (?:to|from) ",
+        rf"(?:go|went)\w* (?:more )?(?!fast|slow|long|short){_ADJECTIVE} ",
+    ),
     "for an object": (
         r"than (?:wide|tall|long|top|thick) $",
         rf"(?:but not|between|between .* and) the (?:{SIDE} )?(?:edge |{SIDE} (?=$|and ))",
     ),
     "for equality": (r"not (?:\w+ )?as \w+ as |as \w+ as .* or more ",),
-    "to compare distances to the first landmark": (r"more (?:near|far) (?:to|from) .* than ",),
 }
-"""What the rules compute -> wordings that may mean something else."""
+"""The same, of wordings that hardly ever mean what is computed."""
 _SAME_IN_PLURAL = ("fish", "sheep", "deer", "shrimp", "salmon", "trout", "sperm", "yeast", "fruit")
 
 
@@ -143,12 +146,14 @@ def parse_whole_clauses(
             kept = reading_of(*given, dropped)
     indices = [i for i in range(len(whole.tokens)) if i not in dropped]
     unread = dropped.union(indices[i] for i in kept.skipped if i < len(indices))
-    ambiguities = _ambiguities(kept)
+    misread = _taken_for(kept, _MISREAD)
+    ambiguities = [*misread, *_ambiguities(kept)]
     return replace(
         kept.sentence,
         unread=tuple(filter(None, (whole.tokens[i].typed.strip(",") for i in sorted(unread)))),
         doubts=(*kept.sentence.doubts, *ambiguities),
         guesses=(*kept.sentence.guesses, *ambiguities),
+        misread=tuple(misread),
     )
 
 
@@ -222,13 +227,19 @@ def _describes(words: list[str]) -> bool:
     return word.endswith("s") and listed(word, lists.VERBS | lists.ACTIONS)
 
 
-def _ambiguities(reading: Reading) -> list[str]:
-    """Return a note for each wording that has a second meaning."""
+def _taken_for(reading: Reading, wordings: Mapping[str, Sequence[str]]) -> list[str]:
+    """Return a note for each of these wordings that a sentence has."""
     text, notes = plain_text(reading.tokens), []
-    for computed, patterns in _AMBIGUOUS.items():
+    for computed, patterns in wordings.items():
         if found := re.search(rf"(?<!\S)(?:{'|'.join(patterns)})", text):
             tokens = reading.tokens[slice(*(text.count(" ", 0, at) for at in found.span()))]
             notes.append(f'"{" ".join(x.typed for x in tokens if x.typed)}" is taken {computed}')
+    return notes
+
+
+def _ambiguities(reading: Reading) -> list[str]:
+    """Return a note for each wording that has a second meaning."""
+    text, notes = plain_text(reading.tokens), _taken_for(reading, _AMBIGUOUS)
     for one in reading.sentence.phrases:
         if one.several and re.search(r"than (?:the )?others? ", text):
             notes.append('"than the others" is taken for all others; "than average" gives more')

@@ -1,7 +1,7 @@
 """Whether words that the head ignores could change a mask, so that it refuses the sentence (ours).
 
 A description picks among objects, and so does no harm where there is nothing to pick from. A
-threshold or a negation may also rule out the only object.
+threshold, a negation or a misread wording may also rule out the only object.
 """
 
 import re
@@ -47,7 +47,7 @@ def could_change(sentence: str, request: Request, count: Callable[[Phrase, Phras
         count: how many objects of one of `request.parts` another phrase takes.
     """
     words, subjects = {*request.ignored_words}, request.read.phrases
-    if has_threshold(sentence, words) or _is_denied(sentence, words):
+    if request.read.misread or has_threshold(sentence, words) or _is_denied(sentence, words):
         return any(count(one, Phrase(one.kind)) for one in subjects)
     if _only_comments(sentence, words):
         return False
