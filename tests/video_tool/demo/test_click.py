@@ -5,6 +5,7 @@ import json
 import threading
 import time
 import zipfile
+from dataclasses import replace
 
 import numpy as np
 import pytest
@@ -179,12 +180,12 @@ def test_a_refused_or_repeated_request_keeps_the_work(page, tracker, tmp_path):
     assert json.loads(exported(page, "COCO").read_text())["videos"][0]["file_name"] == "six.mp4"
 
 
-@pytest.mark.parametrize("way", ["button", "drop"])
+@pytest.mark.parametrize(("way", "suffix"), [("button", "mov"), ("drop", "mov"), ("drop", "avi")])
 def test_a_clip_that_browsers_cannot_play_is_shown_and_exported_from_its_own_pixels(
-    page, tmp_path, way
+    page, tmp_path, way, suffix
 ):
     """With FFmpeg on the PATH, Gradio's player converts such a file; without, it shows an error."""
-    path = tmp_path / "master.mov"
+    path = tmp_path / f"master.{suffix}"
     source(str(path), (64, 80), 6)
     if way == "button":
         upload(page, path)
@@ -192,6 +193,7 @@ def test_a_clip_that_browsers_cannot_play_is_shown_and_exported_from_its_own_pix
         page.locator("#clip button[aria-label='Clear']").click()
         page.locator("#clip input[type=file]").set_input_files(str(path))
     shows_clip(page, path)
+    assert not page.locator(".toast-body").count()
     mask_it(page)
     assert "Error" not in page.locator("#clip").inner_text()
     with zipfile.ZipFile(exported(page, "Cut-out, PNGs")) as archive:
@@ -317,6 +319,9 @@ def test_no_edit_of_the_sentence_loses_the_corrections(page, tracker):
     assert (mask_after(page, "1 point") == LEFT & TOP).all()
     press(page, "adds", 60, 16)
     says(page, "2 points")
+    page.locator(LONG).fill("the red+ square")  # a sign is more than punctuation
+    page.click("#run")
+    assert (mask_after(page, "the red+ square") == LEFT).all()
 
 
 def test_enter_in_the_short_text_masks_and_an_empty_export_is_named(page):
@@ -369,3 +374,48 @@ def test_nothing_stale_is_offered_or_used(page, tmp_path):
     assert 0 <= box["y"] <= 900 - box["height"], "in sight of who presses the button"
     mask_it(page)
     assert (mask_after(page, "candidate 1 of 2") == LEFT).all()
+
+
+def in_sight(page, selector):
+    """Whether nothing hides the middle of an element, without any scrolling."""
+    return page.locator(selector).evaluate(
+        """one => {
+            const box = one.getBoundingClientRect()
+            return one.contains(
+                document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2))
+        }"""
+    )
+
+
+def test_the_box_that_adds_candidates_is_in_sight_of_each(page, tracker, monkeypatch, tmp_path):
+    def twelve(*given, usual=tracker.propose):
+        (ranking,) = usual(*given)
+        more = [replace(ranking.options[1], score=0.2 - n / 100) for n in range(10)]
+        return [replace(ranking, options=[*ranking.options, *more])]
+
+    monkeypatch.setattr(tracker, "propose", twelve)
+    upload(page, path := write_clip(tmp_path / "wide.mp4", [picture(48, 96, 0)] * 2))
+    shows_clip(page, path)
+    mask_it(page)
+    tiles = page.locator("#candidates img")
+    for width, height in (1280, 800), (390, 700):
+        page.set_viewport_size({"width": width, "height": height})
+        for number in 0, 11:
+            tile = tiles.nth(number)
+            tile.evaluate("async x => (x.scrollIntoView({block: 'center'}), await x.decode())")
+            assert in_sight(page, "#join input") and in_sight(
+                page, f"#candidates img >> nth={number}"
+            )
+            shape = tile.evaluate("x => x.naturalHeight / x.naturalWidth")
+            box = tile.locator("xpath=ancestor::button").bounding_box()
+            assert box["height"] == pytest.approx(shape * box["width"], rel=0.1), "no blank part"
+    page.locator("#join input").check()
+    tiles.nth(11).click()
+    says(page, "candidates 1, 12 of 12")
+
+
+def test_a_cleared_clip_is_not_offered(page, tmp_path):
+    upload(page, other_clip(tmp_path))
+    says(page, "to mask other.mp4")
+    page.locator("#clip button[aria-label='Clear']").click()
+    page.locator("#message", has_text="other.mp4").wait_for(state="detached", timeout=20_000)

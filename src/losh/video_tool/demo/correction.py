@@ -59,6 +59,7 @@ class CorrectionPanel:
         with gr.Row():
             with gr.Column():
                 gr.Markdown("**Wrong object?** Click the right candidate.")
+                self.join = gr.Checkbox(label=JOIN[False], elem_id="join")
                 self.gallery = gr.Gallery(
                     show_label=False,
                     columns=2,
@@ -67,10 +68,10 @@ class CorrectionPanel:
                     interactive=False,
                     elem_id="candidates",
                 )
-                self.join = gr.Checkbox(label=JOIN[False], elem_id="join")
             with gr.Column():
                 gr.Markdown(
-                    "**Wrong outline?** Click in any frame. Points add up; the newest wins."
+                    "**Wrong outline?** Click in any frame. Points add up, and one holds in its "
+                    "frame until you click against it there."
                 )
                 self.frame = gr.Image(
                     show_label=False, format="jpeg", buttons=[], interactive=False, elem_id="frame"

@@ -8,6 +8,7 @@ from typing import Any
 from losh.core.runtime.layout import ROOT
 from losh.core.runtime.progress import listening
 from losh.errors import UserError
+from losh.video_tool.demo.kept_points import Step, notes_on
 from losh.video_tool.demo.masking import (
     FORMATS,
     STREAMS,
@@ -17,6 +18,7 @@ from losh.video_tool.demo.masking import (
     playable,
     shows_streams,
     stored,
+    stored_masks,
 )
 from losh.video_tool.demo.session import NO_MASKS, Result, Search, Upload
 from losh.video_tool.demo.storage import Storage
@@ -39,6 +41,11 @@ CSS = """
 #short ::placeholder {color: var(--body-text-color); opacity: .7}
 .gradio-container .info-text {color: var(--body-text-color); opacity: .8}
 #candidates .grid-wrap {max-height: none; overflow: visible}
+#candidates .grid-wrap {min-height: 0}
+#candidates .grid-container {grid-template-rows: none; grid-auto-rows: auto}
+#candidates .thumbnail-item {aspect-ratio: auto}
+/* It is ticked before the click on a candidate, which may be far down. */
+.form:has(> #join) {position: sticky; top: 0; z-index: 50; flex-grow: 0 !important}
 /* Messages and progress stay in sight of every button. */
 .gradio-container {overflow: clip !important}
 #message {position: sticky; bottom: 0; z-index: 100; background: var(--background-fill-secondary)}
@@ -52,6 +59,10 @@ ASK_BEFORE_LEAVING = """() => addEventListener("beforeunload", event => {
     if (document.querySelector("#frame img")) event.preventDefault()
 })"""
 """A reload starts a new session, without the corrections."""
+AWAIT_COPY = """() => addEventListener("error", event => {
+    if (event.target.closest?.("#clip")) event.stopPropagation()
+}, true)"""
+"""The player fails on a dropped file before the server has sent a playable copy, or its refusal."""
 
 
 def build_page(
@@ -117,11 +128,17 @@ def build_page(
         with keeping([*search.files, folder], progress):
             video = open_clip(search.path)
             notes, table = mask_clip(model, video, search.sentence, search.short, folder, choice)
-        return replace(search, results=(*search.results, Result(parts, folder, notes, table)))
+        result = Result(parts, folder, notes, table)
+        for last in search.results[-1:]:
+            masks = stored_masks(last.folder), stored_masks(folder)
+            kept = Step(*masks, video.size, search.is_inverse).kept_points(parts, last.kept)
+            result = result._replace(kept=kept)
+        return replace(search, results=(*search.results, result))
 
     def show(search: Search) -> dict[Any, Any]:
         """Return the components' values for a search's last result."""
-        _, folder, notes, table = search.results[-1]
+        _, folder, notes, table, kept = search.results[-1]
+        notes = [*notes_on(kept, search.is_inverse), *notes]
         stored(folder)  # an undone step may lead to a result that is gone
         if search.before and len(search.results) == 1:
             notes = [*notes, f'"Undo" returns to "{search.before.sentence}" and its corrections']
@@ -218,6 +235,7 @@ def build_page(
                     y="covered",
                     color="stream",
                     color_map=colours,
+                    y_lim=[0, None],
                     title="Masked part of the frame, %",
                     height=200,
                 )
@@ -263,7 +281,8 @@ def build_page(
         in_turn = {key: value for key, value in event.items() if key != "outputs"}
         silently: dict[str, Any] = in_turn | {"show_progress": "hidden"}
         page.load(lambda: example and Upload(example), outputs=source, **silently)
-        clip.clear(lambda: None, outputs=source, **silently)
+        page.load(None, js=AWAIT_COPY)
+        clip.clear(lambda: (None, ""), outputs=[source, message], **silently)
         for sent in (upload, clip):
             taken = [source, clip, *event["outputs"]]
             sent.upload(take, [sent, state], taken, show_progress="full", **in_turn)

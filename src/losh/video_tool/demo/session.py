@@ -1,6 +1,5 @@
 """What the demo remembers of one visitor."""
 
-import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
@@ -8,6 +7,7 @@ from typing import NamedTuple
 import pandas as pd
 
 from losh.core.runtime.files import exists
+from losh.evaluate.mask_sentences import words_and_signs
 from losh.video_tool.candidates.candidate import Ranking
 from losh.video_tool.predict.corrections import Correction
 from losh.video_tool.pretrained.prompts import Prompt
@@ -37,6 +37,8 @@ class Result(NamedTuple):
     folder: Path
     notes: list[str]
     table: pd.DataFrame
+    kept: tuple[Prompt, ...] = ()
+    """The points that hold in their frames against a later click."""
 
 
 @dataclass(frozen=True)
@@ -72,14 +74,10 @@ class Search:
 
         Its corrections are worth more than a search with other capitals or punctuation.
         """
-        words = _words if self.corrected is self else str.split
+        words = words_and_signs if self.corrected is self else str.split
         # Any edit of the sentence empties the field of the short text.
         is_emptied = self.corrected is self and self.sentence != request.sentence
         short = request.short or (self.short if is_emptied else "")
         asked = request.path, words(request.sentence), words(short)
         is_same = asked == (self.path, words(self.sentence), words(self.short))
         return is_same and all(map(exists, self.files))
-
-
-def _words(text: str) -> list[str]:
-    return re.findall(r"\w+", text.casefold())

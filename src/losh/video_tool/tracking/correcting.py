@@ -43,8 +43,8 @@ def correct(
 ) -> list[Rle | None]:
     """Return an object's masks after some prompts; one that they satisfy changes nothing.
 
-    Boxes come first. Then each point changes what the last one has left, so that the newest wins.
-    The change spreads until a frame in which it would undo an earlier point.
+    Boxes come first. Then each point changes what the last one has left, so that the newest wins
+    in its frame. The change spreads until a frame in which it would undo an earlier point.
 
     Args:
         keys: from which the object was tracked. They start a lost track again.
