@@ -13,7 +13,7 @@ OTHER_SAMPLES, OTHER_TRAINING = "the scored samples differ", "the training data 
 
 @dataclass(frozen=True)
 class RunData:
-    """What a run's metrics say of its data. Those of earlier releases hold only `samples`."""
+    """What a run's metrics say of its data."""
 
     scored: Mapping[str, str] = field(default_factory=dict)
     """Split -> the name of its scored samples."""

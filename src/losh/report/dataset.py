@@ -62,7 +62,7 @@ class Case:
 
     @property
     def chart(self) -> Markup:
-        """Its sentence's IoU over time; empty for a single frame, and up to 0.17.0."""
+        """Its sentence's IoU over time; empty for a single frame."""
         if len(points := self.about.get("over_time", ())) < 2:
             return Markup()
         shown: set[Any] = {self.about["frame"], *(tile.get("frame") for tile, _ in self.tiles)}

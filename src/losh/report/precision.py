@@ -17,8 +17,8 @@ def precision_lines(scores: dict[str, Any], plotted: Points) -> dict[str, Points
 
     Args:
         scores: metrics/eval/D.json.
-        plotted: precision.csv. It has more thresholds, but it pools the splits, and up to 0.17.0
-            it counted the sentences of a user's whole videos where the scores count frames.
+        plotted: precision.csv. It has more thresholds, but it pools the splits, and may count
+            sentences where the scores count frames.
     """
     parts = splits_of(scores) or {THIS_RUN: scores}
     lines = {name: points for name, part in parts.items() if (points := _in_table(part))}

@@ -96,7 +96,7 @@ class SceneStore:
         self.regions = vectors["regions"]
         self.captions = dict(zip(table["captions"], vectors["captions"], strict=True))
         self.words = dict(zip(table["words"], vectors["words"].astype(np.float32), strict=True))
-        if for_training and (own := table.get("training")):  # earlier releases list none
+        if for_training and (own := table.get("training")):
             self.captions = {text: self.captions[text] for text in own["captions"]}
             self.words = {word: self.words[word] for word in own["words"]}
         self.probes = np.stack([self.embed(text) for text in PROBES])

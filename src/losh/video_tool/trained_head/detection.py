@@ -46,7 +46,7 @@ def detect(
     for t, (image, objects) in enumerate(bar):
         image = resize_frame(image, size)  # pictures of a folder may differ by a pixel
         cell = math.ceil(size[0] / objects[0].logits[0].shape[1])  # in px
-        radius = max(cell // 2, 1) if has_cores else cell  # format 5 has coarser outlines
+        radius = max(cell // 2, 1) if has_cores else cell
         maps = {pair: one.probability(size) for pair, one in zip(pairs, objects, strict=True)}
         masks, probabilities = {}, {one: one.probability(maps) for one in wholes}
         for query, probability in probabilities.items():

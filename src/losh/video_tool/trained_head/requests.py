@@ -77,7 +77,7 @@ class Request:
 
 
 class Vocabulary:
-    """The phrases of a model file's subjects. Those of format 5 are whole training sentences."""
+    """The phrases of a model file's subjects."""
 
     def __init__(self, subjects: Mapping[str, Subject]) -> None:
         self.subjects = subjects
@@ -87,7 +87,7 @@ class Vocabulary:
             name: [describe(long, self.kinds[name]) for long, _ in one.sentences]
             for name, one in subjects.items()
         }
-        # Format 5 may hold a kind twice, as "nuclei" and "nucleus".
+        # Two subjects may be of one kind, as "nuclei" and "nucleus".
         by_use = sorted(subjects, key=lambda name: subjects[name].uses_head)
         self._names = {self.kinds[name]: name for name in by_use}
         self._known = {

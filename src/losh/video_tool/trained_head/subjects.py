@@ -31,13 +31,13 @@ class Baseline:
     zero_shot: dict[str, Any] = field(default_factory=dict)
     """That section of params.yaml."""
     clips: dict[str, dict[str, float]] = field(default_factory=dict)
-    """Video -> sentence -> J&F, of held-out and training clips. Earlier releases wrote none."""
+    """Video -> sentence -> J&F, of held-out and training clips."""
 
     @classmethod
     def read(cls, root: Path, name: str) -> "Baseline":
         """Read that of a dataset; `root` is the folder data/."""
         stored = read_json(root / "candidates" / name / UNTRAINED, "dvc repro")
-        stored.pop("places", None)  # files up to 0.17.0 have it
+        stored.pop("places", None)
         return cls(**stored)
 
 
@@ -50,7 +50,7 @@ class Subject:
     frames: int
     """Labelled training frames that show it."""
     trained: float | None
-    """In the paired clips; None without any. Files of format 5 have an estimate there."""
+    """In the paired clips; None without any."""
     untrained: float
     """In the paired clips, or else in training frames."""
     held_out: bool
@@ -64,7 +64,7 @@ class Subject:
     gain: float | None = None
     """The head's estimated gain in J&F, from all evidence; None if there is no estimate."""
     paired_clips: int | None = None
-    """Held-out clips that both models masked. None in files of releases up to 0.5.0."""
+    """Held-out clips that both models masked."""
     unpaired_clips: int | None = None
     """Further clips that only one model masked."""
 
