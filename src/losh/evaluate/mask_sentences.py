@@ -1,11 +1,11 @@
 """Match sentences with the texts that given masks carry: names of folders, records and prompts."""
 
 import re
-import unicodedata
 from collections import Counter
 from collections.abc import Iterable, Mapping
 
 from losh.core.media.decoding import natural
+from losh.core.signs import words_and_signs
 from losh.core.tables import tidy
 
 _OF_PROMPTS = {
@@ -14,30 +14,11 @@ _OF_PROMPTS = {
     *("with", "in", "of", "for", "this", "the"),
 }
 """Words that may stand around a sentence without changing what it means."""
-_WORD_OR_SIGN = re.compile(
-    r"""\w+ | [#%&@*^‰″§†]
-    | (?<=\d)[.,:-](?=\d) | (?<![\w.])\.(?=\d)  # within a number
-    | (?<![^\s(])- | -(?!\w)  # a minus, unlike the hyphen of "t-shirt"
-    | (?<=\b\w)'(?!\w)  # a prime
-    """,
-    re.VERBOSE,
-)
-_SYMBOLS = ("Sm", "Sc", "So")
-"""Unicode's categories of further signs, such as + < $ °."""
-_PLAIN = str.maketrans("_−–‐‑⁻⁺′’", " -----+''")
 
 
 def words_of(text: str) -> tuple[str, ...]:
     """Return the words of a text, without what a file's name cannot hold."""
     return tuple(re.findall(r"[^\W_]+", tidy(text).casefold()))
-
-
-def words_and_signs(text: str) -> tuple[str, ...]:
-    """Return the words of a text, and the signs that change its meaning: "CD4+" is not "CD4-"."""
-    text = re.sub(r"</?([a-z]+)>", r" \1 ", tidy(text).casefold()).translate(_PLAIN)  # "<image>"
-    found = {match.start(): match[0] for match in _WORD_OR_SIGN.finditer(text)}
-    found |= {n: x for n, x in enumerate(text) if unicodedata.category(x) in _SYMBOLS}
-    return tuple(found[n] for n in sorted(found))
 
 
 def template_of(prompts: Iterable[str]) -> frozenset[str]:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import pandas as pd
 
 from losh.core.runtime.files import exists
-from losh.evaluate.mask_sentences import words_and_signs
+from losh.core.signs import words_and_signs
 from losh.video_tool.candidates.candidate import Ranking
 from losh.video_tool.predict.corrections import Correction
 from losh.video_tool.pretrained.prompts import Prompt
