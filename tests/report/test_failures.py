@@ -114,6 +114,19 @@ def test_no_column_of_the_top_table_is_hidden_on_a_phone(tmp_path, browser):
         assert max(ends) <= 360 and page.evaluate("document.documentElement.scrollWidth") == 360
 
 
+def test_a_phone_shows_that_the_table_of_videos_goes_on(tmp_path, browser):
+    params = make_root(tmp_path, {"folder": SCORES["folder"]})
+    add_table(tmp_path, video=[f"v{n}" for n in range(12)], text="a cat", iou=[0.5] * 12)
+    with browser.new_page(viewport={"width": 360, "height": 700}) as page:
+        page.set_content(page_of(tmp_path, params))
+        table, shades = page.locator(".long"), []
+        for top in 0, 10_000:
+            table.evaluate(f"one => one.scrollTo(0, {top})")
+            pixels = cv2.imdecode(np.frombuffer(table.screenshot(), np.uint8), cv2.IMREAD_GRAYSCALE)
+            shades.append(np.median(pixels[-8:]))
+    assert shades[0] < 220 < 250 < shades[1]
+
+
 def test_a_row_of_the_videos_leads_to_its_worst_case(tmp_path, browser):
     params = make_root(tmp_path, {"folder": SCORES["folder"]})
     add_cases(tmp_path, "folder")
