@@ -103,7 +103,7 @@ def test_an_experiment_is_named_with_its_start_and_what_it_changed(root, start, 
     rows = page.text[page.text.index("train.epochs") :]
     assert rows[:3] == ["train.epochs", "3", "5"]
     assert "other" in page.text and "earlier" not in sentences(page)
-    assert '<td class="number beyond">+0.2000</td>' in Path("comparison.html").read_text()
+    assert '<td class="number">+0.2000</td>' in Path("comparison.html").read_text()
     assert not STAGES_PAGE.exists()
 
 

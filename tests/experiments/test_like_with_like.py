@@ -69,11 +69,11 @@ def test_the_report_marks_the_differences_of_other_data(change, caveats, tmp_pat
     rows = first_table.split("<tr>")[2:]
     for row, caveat in zip(rows, caveats, strict=True):
         assert "+0.2000" in row and (caveat in row if caveat else "differ" not in row)
-        assert ("beyond" in row) == (caveat != SAMPLES)
+        assert "beyond" not in row, "only paired samples are tested"
     assert ("zz, against" in below) == bool(change)
     paired = dict.fromkeys(["test.mean_iou", "valid.mean_iou"], (0.1, 0.3))
     section = DatasetSection("folder", root, {}, paired=paired)
-    assert [row.paired is None for row in section.rows] == [one == SAMPLES for one in caveats]
+    assert [not row.significant for row in section.rows] == [one == SAMPLES for one in caveats]
 
 
 def test_scores_of_an_earlier_release_are_told_apart_by_their_number(tmp_path):

@@ -35,7 +35,7 @@ def test_the_committed_run_is_shown_only_beside_a_changed_one(tmp_path):
     page = run(root, 0.5, 4)
     found = Page(page)
     assert found.cells["earlier:mean_iou"] == "0.4000" and found.cells["mean_iou"] == "0.5000"
-    assert '<td class="number beyond">+0.1000</td>' in page
+    assert '<td class="number">+0.1000</td>' in page and "are not tested" in page
     rows = found.text[found.text.index("train.epochs") :]
     assert rows[:3] == ["train.epochs", "3", "4"] and before in found.text
     assert NASTY in " ".join(found.text) and "b" not in found.tags
@@ -48,14 +48,14 @@ def test_the_committed_run_is_shown_only_beside_a_changed_one(tmp_path):
     assert '<td class="number beyond">' not in run(root, 0.53, 4)
 
 
-@pytest.mark.parametrize(("was", "now"), [(0.41, False), (0.35, True), (0.37, False), (0.47, True)])
-def test_beyond_the_interval(was, now):
+@pytest.mark.parametrize(
+    ("paired", "is_bold"),
+    [(None, False), ((-0.01, 0.02), False), ((0.01, 0.2), True), ((-0.2, -0.01), True)],
+)
+def test_only_the_paired_interval_makes_a_difference_bold(paired, is_bold):
     run = scores(0.41)
-    [row] = score_rows(run, {"mean_iou": was}, intervals_of(run), {})
-    assert row.significant == now and row.difference == pytest.approx(0.41 - was)
-    # Paired over the same clips, the difference has an interval of its own, and that decides.
-    [row] = score_rows(run, {"mean_iou": was}, {}, {"mean_iou": (-0.01, 0.02)})
-    assert not row.significant
+    [row] = score_rows(run, {"mean_iou": 0.3}, intervals_of(run), {"mean_iou": paired})
+    assert row.significant == is_bold and row.difference == pytest.approx(0.11)
 
 
 def test_scores_that_only_another_processor_changed_are_not_compared(tmp_path):

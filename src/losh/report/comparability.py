@@ -61,6 +61,11 @@ class RunData:
         return " and ".join(self.unlike(other, split))
 
 
+def excludes_zero(interval: tuple[float, float] | None) -> bool:
+    """Whether a difference passes the test over clips, given its paired interval if it has one."""
+    return interval is not None and (interval[0] > 0 or interval[1] < 0)
+
+
 def _both(ours: Mapping[str, str], theirs: Mapping[str, str]) -> str:
     changed = [key for key in {**ours, **theirs} if ours.get(key) != theirs.get(key)]
     return "; ".join(

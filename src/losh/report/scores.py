@@ -11,7 +11,7 @@ from losh.core.configuration import add_defaults
 from losh.core.dotted import flat
 from losh.core.runtime.files import is_file
 from losh.evaluate.main_scores import ABSENT_SAMPLES, SCORED
-from losh.report.comparability import OTHER_SAMPLES
+from losh.report.comparability import excludes_zero
 
 SCORES = {
     "mean_iou": "mean IoU",
@@ -90,18 +90,8 @@ class ScoreRow:
 
     @property
     def significant(self) -> bool:
-        """Whether the difference is significant over clips.
-
-        The paired interval excludes 0; without one, the earlier value lies outside this run's
-        interval. Scores of different samples are not tested.
-        """
-        if OTHER_SAMPLES in self.caveat:
-            return False
-        if self.paired is not None:
-            return self.paired[0] > 0 or self.paired[1] < 0
-        if self.earlier is None or self.interval is None:
-            return False
-        return not self.interval[0] <= self.earlier <= self.interval[1]
+        """Whether the difference passes the paired test over clips, as in `losh compare`."""
+        return excludes_zero(self.paired)
 
     @property
     def average_precision(self) -> bool:
