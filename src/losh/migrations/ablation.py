@@ -7,12 +7,15 @@ In 0.15.0, `amounts` was such words too.
 import json
 import re
 from collections.abc import Callable, Collection, Mapping
+from pathlib import Path
 from typing import Any
 
 import pandas as pd
 
 EDITED = "edited during "
 """In place of the digest of a folder that changed while a row ran. The row's commit follows."""
+SHIPPED = Path("metrics/default_ablation.csv")
+"""Our own runs, with which a clone's metrics/ablation.csv began up to 0.19.0."""
 Parse = Callable[[str], Any]
 """Reads YAML."""
 _STARTED = ["base", "start", "changes"]
@@ -85,6 +88,12 @@ def corrected(
         if run and is_guess[index]:  # it may have had edits that its commit lacks
             table.loc[index, ["code", "edited"]] = run["code"], run["edited"]
     return table
+
+
+def without_shipped(runs: pd.DataFrame, shipped: pd.DataFrame) -> pd.DataFrame:
+    """Leave out the lines that equal one of `shipped` in its columns, unless they ran `here`."""
+    lines = pd.Series([*runs[[*shipped]].itertuples(index=False)], runs.index, object)
+    return runs[runs["here"] | ~lines.isin({*shipped.itertuples(index=False)})]
 
 
 def _key(line: dict[Any, Any], columns: list[str]) -> tuple[Any, ...]:

@@ -22,13 +22,13 @@ from losh.experiments.ablation.tables import markdown
 from losh.experiments.runs import read_experiments, sample_table, unique_names
 from losh.experiments.table import layout
 from losh.experiments.table.comparison import of_split
+from losh.migrations.ablation import SHIPPED, without_shipped
 from losh.report.control import MISLEADING
 
 _ROW = ["base", "row", "seed", "parameters", "amounts"]
 """Columns that are equal where a row was run again."""
 _RUN = [*_ROW, "dataset", "code", *DATA]
 """Columns that are equal where it ran the same again."""
-SHIPPED = Path("metrics/default_ablation.csv")
 BEGIN, END = "<!-- from here on written by `losh ablation show` -->", "<!-- to here -->"
 
 
@@ -44,7 +44,8 @@ def show() -> None:
     here = results.runs_of(experiments)
     earlier = results.read_table(path, here)
     earlier = earlier.assign(here=False)
-    if here.empty and _without_shipped(earlier).empty:
+    shipped = results.read_table(SHIPPED)[[*COLUMNS, "mean_iou"]]
+    if here.empty and without_shipped(earlier, shipped).empty:
         raise UserError(
             f"no experiment of the ablation is here, and {path} has no run",
             "Run `losh ablation queue`, then `dvc queue start`",
@@ -54,7 +55,8 @@ def show() -> None:
     here = here.assign(here=True)
     everything = pd.concat([part for part in (here, earlier) if len(part)], ignore_index=True)
     order = ["base", "changes", "row", "weights", "seed", "dataset"]
-    runs = results.newest(own := _without_shipped(everything)).sort_values(order, key=_place)
+    own = without_shipped(everything, shipped)
+    runs = results.newest(own).sort_values(order, key=_place)
     lines, distinct = _lines(everything, runs.index), own.drop_duplicates(_RUN)
     datasets = project_params().get("datasets") or {}
 
@@ -114,14 +116,6 @@ def show() -> None:
     print(f"wrote {', '.join(map(str, written))}; the first has all details")
     if kept := int((~runs["here"]).sum()):
         print(f"kept from {path}, their experiments are not here: {kept} (delete a line there)")
-
-
-def _without_shipped(runs: pd.DataFrame) -> pd.DataFrame:
-    """Leave out our own runs, with which a clone's metrics/ablation.csv began up to 0.19.0."""
-    keys, shipped = [*COLUMNS, "mean_iou"], results.read_table(SHIPPED)
-    ours = {*shipped[keys].itertuples(index=False)}
-    lines = pd.Series([*runs[keys].itertuples(index=False)], runs.index, object)
-    return runs[runs["here"] | ~lines.isin(ours)]
 
 
 def _place(column: pd.Series) -> pd.Series:
