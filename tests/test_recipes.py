@@ -168,13 +168,14 @@ def test_a_recipe_is_a_params_file_with_comments_and_keeps_the_one_before(name: 
 @pytest.mark.parametrize("name", [name for name in TRAINED if name.startswith("losh_")])
 def test_a_header_gives_the_matched_control_and_says_why_the_bases_recipe_is_none(name: str):
     text = next(RECIPES.rglob(f"{name}.yaml")).read_text()
-    sibling, said, command = re.search(r"# (\w+) also differs in (.*?)\..*\n# +(.*)", text).groups()
+    header = r"# (\w+) (?:also differs in (.*?)|is the matched control)\..*\n# +(.*)"
+    sibling, said, command = re.search(header, text).groups()
     ours, theirs = (flat(as_written(resolved(recipe))) for recipe in (name, sibling))
     assert sibling in (name.removeprefix("losh_"), name.replace("losh_", "mttr_"))
     compared = (key for key in ours if not key.startswith((*OF_LOSH, "evaluate.published_")))
     others = {key for key in compared if ours[key] != theirs[key]}
     words = {"milestones": "schedule", "batch_size": "batch size", "augmentation": "augmentation"}
-    named = set(said.split(" and ")) - {"nothing"}
+    named = set(said.split(" and ") if said else ())
     assert {words.get(key.split(".")[1], key) for key in others} == named
     assert f"    {command}\n" in (ROOT / "docs/datasets.md").read_text("utf-8")
     changes = {key: parse_yaml(value) for key, value in re.findall(r"-S (\S+)=(\S+)", command)}
