@@ -238,7 +238,11 @@ def score(
     ] = False,
     overwrite: Overwrite = False,
 ) -> None:
-    """Score any models on today's labels; `compare` reads stored scores."""
+    """Score any models on today's labels; `compare` reads stored scores.
+
+    If a run's code or inputs differ from today's, its own commit's code is run to predict. So
+    score only commits and experiments that you trust.
+    """
     from losh.core.reuse.cache_key import StartingCode
 
     code = StartingCode()
