@@ -141,23 +141,43 @@ def _intervals(
     return intervals
 
 
-def has_few_clips(table: pd.DataFrame) -> bool:
-    """Whether a table of samples has too few clips or recordings for an interval."""
-    clips = [*table["video"].unique()]
-    return _count(clips, _sources([table], clips)) < FEWEST_CLIPS
+def without_best_clip(
+    table: pd.DataFrame, other: pd.DataFrame, key: str
+) -> tuple[str, float] | None:
+    """Return the clip that adds most to a score's difference, and the difference without it.
+
+    Args:
+        table, other: for which `paired_intervals` has an interval of this score.
+    """
+    sums = pd.concat([_sums_by_clip(one, key) for one in (table, other)], axis="columns")
+    rest = pd.Series(_means((sums.sum() - sums).to_numpy(), 2), sums.index).dropna()
+    return (str(rest.idxmin()), float(rest.min())) if len(rest) else None
+
+
+def count_recordings(*tables: pd.DataFrame) -> int:
+    """Count the recordings, or else the clips, that a test of these tables of samples draws."""
+    clips = sorted(set.intersection(*({*table["video"]} for table in tables)))
+    return _count(clips, _sources(tables, clips))
+
+
+def has_few_clips(*tables: pd.DataFrame) -> bool:
+    """Whether tables of the same samples have too few clips or recordings for an interval."""
+    return count_recordings(*tables) < FEWEST_CLIPS
 
 
 def _count(clips: Sequence[str], sources: list[list[str]] | None) -> int:
     return len({name for names in sources for name in names} if sources else clips)
 
 
-def _sources(tables: list[pd.DataFrame], clips: Sequence[str]) -> list[list[str]] | None:
+def _sources(tables: Sequence[pd.DataFrame], clips: Sequence[str]) -> list[list[str]] | None:
     """Return the recordings that each clip joins; None if no table names them.
 
     A clip that names none is its own. No name has a space, so none is taken for such a clip's.
+    Where the tables disagree, the fewest recordings hold, since they give the widest interval.
     """
     named = [table.groupby("video")["sources"].first() for table in tables if "sources" in table]
-    return [named[0][clip].split() or [f" {clip}"] for clip in clips] if named else None
+    each = [[one[clip].split() or [f" {clip}"] for clip in clips] for one in named]
+    return min(each, key=lambda sources: (_count(clips, sources), sources), default=None)
 
 
 def _means(sums: np.ndarray, tables: int) -> np.ndarray:

@@ -8,6 +8,8 @@ from textwrap import wrap
 
 import numpy as np
 
+from losh.core.media.fonts import fonts_for
+
 _WIDTH, _GAP, _LINE, _LETTER = 3.3, 0.03, 0.13, 0.06
 """Inches: of a column, between two tiles, of a line of text, and of a wide letter."""
 _DPI, _MOST_LINES = 300, 6
@@ -54,8 +56,9 @@ class Picture:
             height += _LINE * max(map(len, labels)) + size[1] + _GAP
             own = enumerate(tile for _, some in line for tile in some)
             tiles += [(i * step, height - _GAP, *tile) for i, tile in own]
-        with rc_context(_STYLE), warnings.catch_warnings():
-            warnings.filterwarnings("ignore", "Glyph .* missing")  # it shows as a box
+        fonts = fonts_for(*(x for *_, lines in texts for x in lines), *(x[-1] for x in tiles))
+        with rc_context(_STYLE | {"font.family": fonts}), warnings.catch_warnings():
+            warnings.filterwarnings("ignore", "Glyph .* missing")  # `fonts_for` has said so
             figure, file = Figure((_WIDTH, height)), io.BytesIO()
             for i, (left, top, lines) in enumerate(texts):
                 place = left / _WIDTH, 1 - (top + _GAP / 2) / height

@@ -3,18 +3,17 @@
 import math
 import re
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
-import numpy as np
 import pandas as pd
 import scipy  # which loads a subpackage only when it is used
 
-from losh.evaluate import bootstrap
 from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.results import GROUP, names_of, other_code
 from losh.experiments.ablation.rows import ORDER
 from losh.experiments.table.escaping import markdown_text
-from losh.experiments.table.standings import FEW_CLIPS, Gain
+from losh.experiments.table.standings import FEW_CLIPS, Gain, paired_gain
 from losh.report.comparability import caveat_among
 from losh.train.short_texts import FEW, SHORTENED, few_short_texts
 
@@ -63,11 +62,8 @@ def difference(
 ) -> dict[str, Any]:
     """Return the gain of one row's runs over another's, over shared seeds; nothing without any.
 
-    A difference may be chance in two ways. Another seed may reverse it: the paired t-test over
-    seeds gives its p value. Other clips may reverse it: the paired bootstrap over clips gives its
-    95 % interval. Without samples each run's own interval gives one that is wider: it takes the
-    clips of both for different ones. The t-test needs two seeds and is weak with three: the
-    difference must then be 2.5 times its standard deviation.
+    The tests are those of `paired_gain`. Without samples each run's own interval gives one that is
+    wider: it takes the clips of both for different ones.
 
     The row `pretrained` has one run, which is paired with each seed of the other row.
 
@@ -84,26 +80,19 @@ def difference(
     if (pairs := ours.merge(theirs, on="seed", suffixes=("", "_other"))).empty:
         return {}
     gains = pairs[score] - pairs[f"{score}_other"]
-    tested = len(gains) > 1 and np.ptp(gains) > 1e-12
-    p_value = scipy.stats.ttest_1samp(gains, 0).pvalue if tested else math.nan
     tables = [
         [samples(rev, ours["dataset"].iloc[0]) for rev in revs]
         for revs in zip(pairs["rev"], pairs["rev_other"], strict=True)
     ]
-    both = [pair for pair in tables if all(table is not None for table in pair)]
-    interval, covered, is_few = _unpaired_interval(pairs, score), "unpaired", False
-    if both:
-        mine, others = (pd.concat(side, ignore_index=True) for side in zip(*both, strict=True))
-        interval = bootstrap.paired_intervals(mine, others, [score]).get(score)
-        covered = f"of {len(both)} of {len(gains)} seeds" if len(both) < len(gains) else ""
-        is_few = bootstrap.has_few_clips(mine)
+    gain = paired_gain([*gains], tables, score)
+    is_paired = any(x is not None and y is not None for x, y in tables)
+    if not is_paired and (interval := _unpaired_interval(pairs, score)):
+        gain = replace(gain, interval=interval, remark="unpaired")
     compared = pd.concat([side[side["seed"].isin(pairs["seed"])] for side in (ours, theirs)])
     by_seed = scipy.stats.t.ppf(0.975, len(gains) - 1) * gains.sem() if len(gains) > 1 else math.nan
-    low, high = interval or (math.nan, math.nan)
+    low, high = gain.interval or (math.nan, math.nan)
     half, mean = math.hypot(by_seed, (high - low) / 2), gains.mean()
-    text = gain_text(gain := Gain(mean, interval, p_value, covered if interval else ""))
-    if is_few:  # seeds alone would call a gain significant that other clips may reverse
-        text, gain = f"{mean:+.3f} (too few clips for a test)", Gain(mean, remark=FEW_CLIPS)
+    text = f"{mean:+.3f} ({FEW_CLIPS} for a test)" if gain.remark == FEW_CLIPS else gain_text(gain)
     if caveat := caveat_of(compared):  # the tests would credit the row with that
         text, gain = f"{mean:+.3f} ({markdown_text(caveat)})", Gain(mean, remark="not tested")
     scores = [[round(x, 4) for x in pairs[key]] for key in (score, f"{score}_other")]

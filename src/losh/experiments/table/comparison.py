@@ -2,17 +2,16 @@
 
 import math
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 
 import pandas as pd
 
 from losh.errors import UserError
-from losh.evaluate.bootstrap import has_few_clips, paired_intervals
 from losh.evaluate.main_scores import MODEL_LABELS, main_keys, marks_of
 from losh.evaluate.mask_metrics import MASK_METRICS
-from losh.experiments.table.standings import FEW_CLIPS, Gain, Standings
+from losh.experiments.table.standings import Gain, Standings, paired_gain
 from losh.report.comparability import OTHER_SAMPLES, RunData
 
 _OF_A_SAMPLE = {"mean_iou": "iou", "box_accuracy": "box_iou"}
@@ -51,7 +50,7 @@ class Comparison(Standings):
     @cached_property
     def sentences(self) -> pd.DataFrame:
         """Each model's score by SENTENCE; those on which the models differ most come first."""
-        table = self._samples.groupby(SENTENCE).mean()
+        table = self._samples.groupby(level=SENTENCE).mean()
         spread = table.max(axis=1) - table.min(axis=1) if self.runs[1:] else -table.sum(axis=1)
         return table.loc[spread.sort_values(ascending=False, kind="stable").index]
 
@@ -134,7 +133,7 @@ def compare_runs(
     elif _has_drawn_labels(best):
         one.obstacle = f"{best.label} has made labels that it is scored on"
     if len(one.sentences):
-        by_video = one.sentences.groupby("video").mean()
+        by_video = one.sentences.groupby(level="video").mean()
         videos = _counted(len(by_video), "video")
         one.size = f"{_counted(len(one.sentences), 'sentence')} in {videos}"
         close = [name for name, lead in one.leads.items() if not lead.is_clear]
@@ -152,14 +151,9 @@ def _gains(run: Run, other: Run, keys: list[str], split: str) -> dict[str, Gain]
         return {}
     if OTHER_SAMPLES in run.data.unlike(other.data, split):
         return {keys[0]: Gain(math.nan, remark="other samples")}
-    intervals, why = {}, ""
-    if run.samples is not None and other.samples is not None:
-        intervals = paired_intervals(run.samples, other.samples, keys)
-        why = FEW_CLIPS * has_few_clips(run.samples)
-    return {
-        key: Gain(run.scores[key] - other.scores[key], intervals.get(key), remark=why * (not i))
-        for i, key in enumerate(keys)
-    }
+    tables = [(run.samples, other.samples)]
+    gains = {key: paired_gain([run.scores[key] - other.scores[key]], tables, key) for key in keys}
+    return {key: x if key == keys[0] else replace(x, remark="") for key, x in gains.items()}
 
 
 def _notes(runs: list[Run]) -> list[str]:

@@ -3,7 +3,7 @@
 import re
 import unicodedata
 
-_MARKDOWN = re.compile(r"[|*`<\\$~]|&(?=#?\w+;)|\](?=[(\[])|(?<![^\W_])_|_(?![^\W_])")
+_MARKDOWN = re.compile(r"[|*`<\\$~]|&(?=#?\w+;)|\](?=[(\[:])|(?<![^\W_])_|_(?![^\W_])")
 """Within a word, an underscore means nothing; nor do brackets without an address, or a lone &."""
 _GREEK = (
     "alpha beta gamma delta varepsilon zeta eta theta iota kappa lambda mu nu xi mathit{o} pi rho "
@@ -44,6 +44,11 @@ _LATEX: dict[str, str | int | None] = {
 def markdown_text(text: str) -> str:
     """Escape a text for a paragraph or a table's cell of GitHub's Markdown, on one line."""
     return _MARKDOWN.sub(r"\\\g<0>", " ".join(text.split()))
+
+
+def markdown_paragraph(text: str) -> str:
+    """Escape a text that begins a line, where it could open a list, a heading or a quotation."""
+    return re.sub(r"^(\d*)([-+#>.)])", r"\1\\\2", markdown_text(text))
 
 
 def latex_text(text: str) -> str:

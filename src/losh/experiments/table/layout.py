@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.experiments.table import formats
-from losh.experiments.table.escaping import markdown_text
+from losh.experiments.table.escaping import markdown_paragraph
 from losh.experiments.table.formats import Block, Cell, Column, Number, filled
 from losh.experiments.table.standings import Gain, Standings
 
@@ -74,7 +74,7 @@ def markdown(one: Standings) -> str:
     table = formats.markdown([("model", labels), *_columns(one, labels)])
     valid = "" if one.decides else "A training may have chosen its model here, so test decides."
     title, verdict, *notes = map(
-        markdown_text, [_sized(one), one.verdict or valid, _legend([one]), *one.notes]
+        markdown_paragraph, [_sized(one), one.verdict or valid, _legend([one]), *one.notes]
     )
     return "\n\n".join(filter(None, [f"## {title}", verdict, table, *notes]))
 

@@ -1,11 +1,16 @@
 """How some models stand on one split of a dataset, and whether the tests name a winner."""
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+import numpy as np
 import pandas as pd
+import scipy  # which loads a subpackage only when it is used
 
+from losh.evaluate import bootstrap
 from losh.evaluate.bootstrap import FEWEST_CLIPS, Interval
+from losh.report.comparability import excludes_zero
 
 FEW_CLIPS = "too few clips"
 
@@ -21,11 +26,13 @@ class Gain:
     """Of the paired t-test over seeds."""
     remark: str = ""
     """What the interval covers, or why there is none."""
+    without: tuple[str, float] | None = None
+    """The video that adds most to it, and the difference without that."""
 
     @property
     def is_clear(self) -> bool:
         """Whether there is a test, and it passes each."""
-        passed = [self.interval[0] > 0 or self.interval[1] < 0] if self.interval else []
+        passed = [excludes_zero(self.interval)] if self.interval else []
         passed += [] if math.isnan(self.p) else [self.p < 0.05]
         return bool(passed) and all(passed)
 
@@ -33,6 +40,28 @@ class Gain:
     def is_significant(self) -> bool:
         """Whether it is clear over seeds too."""
         return self.is_clear and not math.isnan(self.p)
+
+
+def paired_gain(
+    gains: Sequence[float], tables: Sequence[Sequence[pd.DataFrame | None]], score: str
+) -> Gain:
+    """Return the mean of each seed's gain, given both runs' samples of each seed, if at hand.
+
+    Another seed may reverse it, which the paired t-test over seeds tells. So may other clips,
+    which the paired bootstrap tells.
+    """
+    mean, is_spread = float(np.mean(gains)), np.ptp(gains) > 1e-12
+    p = scipy.stats.ttest_1samp(gains, 0).pvalue if is_spread else math.nan
+    if not (both := [(x, y) for x, y in tables if x is not None and y is not None]):
+        return Gain(mean, p=p)
+    both.sort(key=lambda pair: bootstrap.count_recordings(*pair))  # the first seed's hold
+    ours, theirs = (pd.concat(side, ignore_index=True) for side in zip(*both, strict=True))
+    if bootstrap.has_few_clips(ours, theirs):  # seeds alone must not make a gain significant
+        return Gain(mean, remark=FEW_CLIPS)
+    if not (interval := bootstrap.paired_intervals(ours, theirs, [score]).get(score)):
+        return Gain(mean, p=p)
+    covered = f"of {len(both)} of {len(gains)} seeds" * (len(both) < len(gains))
+    return Gain(mean, interval, p, covered, bootstrap.without_best_clip(ours, theirs, score))
 
 
 @dataclass(kw_only=True)
@@ -86,7 +115,8 @@ class Standings:
             return ""
         if self.obstacle:
             return f"No winner is named, since {self.obstacle}."
-        close = {name: lead for name, lead in self.leads.items() if not lead.is_clear}
+        # Over the seeds that two rows share, the best may be behind.
+        close = {k: x for k, x in self.leads.items() if not (x.is_clear and x.difference > 0)}
         leads = (close or self.leads).values()
         has_p = any(not math.isnan(lead.p) for lead in leads)
         has_interval = any(lead.interval for lead in leads)
@@ -94,7 +124,13 @@ class Standings:
             tests = ["95 % interval over videos excludes 0"] * has_interval
             tests += ["p over seeds is below 0.05"] * has_p
             untested = "" if has_p else "; other seeds are not tested"
-            return f"{self.best} gives the best masks. Each lead's {' and '.join(tests)}{untested}."
+            text = f"{self.best} gives the best masks. Each lead's {' and '.join(tests)}{untested}."
+            return text + "".join(
+                f" But one video carries its lead of {x.difference:+.3f} over {name}: without "
+                f"{x.without[0]}, it is {x.without[1]:+.3f}."
+                for name, x in self.leads.items()
+                if x.without and x.without[1] < x.difference / 2
+            )
         why = f"a test takes the scores of the same {FEWEST_CLIPS} or more videos or recordings"
         if has_p or has_interval:
             tests = ["the interval includes 0"] * has_interval + ["p is 0.05 or more"] * has_p
