@@ -1,24 +1,17 @@
 """Draw a sentence's masks of several models as one figure, as wide as a paper's column."""
 
 import io
-import warnings
 from dataclasses import dataclass
 from itertools import batched
 from textwrap import wrap
 
 import numpy as np
 
-from losh.core.media.fonts import fonts_for
+from losh.core.media.fonts import lettering
 
 _WIDTH, _GAP, _LINE, _LETTER = 3.3, 0.03, 0.13, 0.06
 """Inches: of a column, between two tiles, of a line of text, and of a wide letter."""
 _DPI, _MOST_LINES = 300, 6
-_STYLE = {
-    "text.parse_math": False,  # users write the sentences and the labels
-    "text.usetex": False,
-    "pdf.fonttype": 42,  # TrueType: publishers refuse Type 3
-    "font.size": 7,
-}
 _CORNER = {"ha": "right", "va": "bottom", "color": "white", "size": 5.5}
 _DARK = {"color": "black", "alpha": 0.6, "pad": 0.8, "linewidth": 0}
 _UNDATED = {"png": {"Software": None}, "pdf": {"CreationDate": None}}
@@ -39,7 +32,6 @@ class Picture:
 
     def encoded(self, form: str) -> bytes:
         """Return the figure as a file's bytes: png, pdf or jpeg."""
-        from matplotlib import rc_context
         from matplotlib.figure import Figure
 
         frames, (high, wide, _) = len(self.rows[0][1]), self.rows[0][1][0][0].shape
@@ -56,9 +48,7 @@ class Picture:
             height += _LINE * max(map(len, labels)) + size[1] + _GAP
             own = enumerate(tile for _, some in line for tile in some)
             tiles += [(i * step, height - _GAP, *tile) for i, tile in own]
-        fonts = fonts_for(*(x for *_, lines in texts for x in lines), *(x[-1] for x in tiles))
-        with rc_context(_STYLE | {"font.family": fonts}), warnings.catch_warnings():
-            warnings.filterwarnings("ignore", "Glyph .* missing")  # `fonts_for` has said so
+        with lettering([*(x for *_, lines in texts for x in lines), *(x[-1] for x in tiles)], 7):
             figure, file = Figure((_WIDTH, height)), io.BytesIO()
             for i, (left, top, lines) in enumerate(texts):
                 place = left / _WIDTH, 1 - (top + _GAP / 2) / height

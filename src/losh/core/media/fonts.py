@@ -1,18 +1,31 @@
-"""Find installed fonts for the letters of users' text in a figure."""
+"""Set users' text in a paper's figure: literally, in installed fonts that have its letters."""
 
 import sys
-from contextlib import suppress
+import warnings
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from functools import cache
 
 from losh.errors import some_of
 
 _USUAL = "DejaVu Sans"
+_STYLE = {
+    "text.parse_math": False,
+    "text.usetex": False,
+    "pdf.fonttype": 42,  # TrueType: publishers refuse Type 3
+}
 
 
-def fonts_for(*texts: str) -> list[str]:
-    """Return matplotlib's `font.family` for these texts; a note names letters that no font has."""
+@contextmanager
+def lettering(texts: Iterable[str], points: int) -> Iterator[None]:
+    """Set matplotlib up for a figure with these texts; a note names letters that no font has."""
+    from matplotlib import rc_context
+
     letters = {x for text in texts for x in text if x.isprintable() and not x.isascii()}
-    return [*_fonts("".join(sorted(letters)))]
+    fonts = {"font.family": [*_fonts("".join(sorted(letters)))], "font.size": points}
+    with rc_context(_STYLE | fonts), warnings.catch_warnings():
+        warnings.filterwarnings("ignore", "Glyph .* missing")
+        yield
 
 
 @cache

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pandas as pd
 
+from losh.core.media.fonts import lettering
 from losh.core.runtime.files import atomic_write
 from losh.evaluate.bootstrap import score_intervals
 from losh.experiments.ablation import pretrained
@@ -27,11 +28,6 @@ if TYPE_CHECKING:
 _MOST_SETS = 8
 """Sets that are drawn; the tables have all."""
 _BAR, _LOSS, _DOT = "#9ecae1", "#fdbe85", "#08519c"
-_STYLE = {
-    "text.parse_math": False,  # users name sets and values
-    "pdf.fonttype": 42,  # TrueType: publishers refuse Type 3
-    "font.size": 9,
-}
 _WIDTH, _LINE = 7.0, 0.23
 """Inches: of a paper's text, and of a label's line."""
 _LABEL = 30
@@ -46,7 +42,6 @@ def draw(runs: pd.DataFrame, score: str, out: Path, samples: Samples = lambda *_
     Args:
         out: a .png file. The same picture is written beside it as a vector file, .pdf.
     """
-    from matplotlib import rc_context
     from matplotlib.figure import Figure
 
     rows = summarise(runs, score)
@@ -61,7 +56,7 @@ def draw(runs: pd.DataFrame, score: str, out: Path, samples: Samples = lambda *_
     notes = [line for note in caveats(runs) for line in fill(note, 100).splitlines()]
     heights = [0.6 + 0.15 * len(notes) + _height(rows["name"])]
     heights += [0.8 + _height(labels["name"])] if panels else []
-    with rc_context(_STYLE):
+    with lettering([*rows["name"], *labels.get("name", ()), *notes], 9):
         figure = Figure(figsize=(_WIDTH, sum(heights)), layout="constrained")
         parts = figure.subfigures(len(heights), height_ratios=heights, squeeze=False)[:, 0]
         _draw_scores(parts[0].subplots(), runs, rows, score)
