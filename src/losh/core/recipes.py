@@ -15,6 +15,7 @@ from typing import Any
 from losh import migrations
 from losh.core.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
 from losh.core.params.order import DIVIDER, sort_sections
+from losh.core.published_scores import fill_in_published
 from losh.core.runtime.files import atomic_write, exists, is_file
 from losh.core.runtime.layout import PARAMS
 from losh.core.runtime.limits import excerpt
@@ -222,6 +223,7 @@ def read_recipe(
     merged, *others = reversed(recipes.values())
     for values in others:
         merge(merged, values)
+    fill_in_published(merged)
     return merged
 
 
