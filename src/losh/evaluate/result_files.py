@@ -11,6 +11,7 @@ import numpy as np
 import pandas as pd
 
 from losh.core.media.stores import FrameStore
+from losh.core.published_scores import is_of_another_release
 from losh.core.runtime.files import write_csv, write_json
 from losh.core.runtime.notes import follows_check
 from losh.core.runtime.spreadsheets import write_table
@@ -54,6 +55,7 @@ def scores_of(setup: Setup, result: Result) -> dict[str, Any]:
             ("J&F", setup.params.published_j_and_f, as_in_papers.get("j_and_f")),
         )
         if published and setup.name in published and ours is not None
+        if not is_of_another_release(published[setup.name], setup.store.index["kind"], count)
     ]:
         scores[PUBLISHED] = "; ".join(beside)
     return scores
