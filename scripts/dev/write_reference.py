@@ -101,11 +101,12 @@ def _help(name: str, command: Any, listed: dict[str, list[tuple[str, str]]]) -> 
     records = (option.get_help_record(typer.Context(command)) for option in command.params)
     rows = [(f"`{typed}`", meaning) for typed, meaning in filter(None, records)]
     listed[name] = rows
-    shared = [row for row in rows if name == "losh demo" and row in listed["losh predict"]]
+    other = {"losh demo": "losh predict", "losh score": "losh compare"}.get(name, "")
+    shared = [row for row in rows if row in listed.get(other, ())]
     if rows:
         yield table("argument | meaning", (row for row in rows if row not in shared))
     if shared:
-        yield f"As in `losh predict`: {', '.join(typed for typed, _ in shared)}."
+        yield f"As in `{other}`: {', '.join(typed for typed, _ in shared)}."
 
 
 def recipes() -> str:
