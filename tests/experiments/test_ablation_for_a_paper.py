@@ -212,8 +212,8 @@ def test_the_latex_table_has_the_numbers_and_can_be_typeset(shown):
     rows = [line for line in page.splitlines() if line.startswith("| ")][:7]
     assert len({len(re.findall(r"(?<!\\)\|", line)) for line in rows}) == 1
     table = Path("metrics/ablation.tex").read_text().replace(r"\pm 0.3", r"\pm 0.2")  # it is 0.25
-    assert r"Model & J\&F & mIoU & J & right object \\" in table
-    assert r"all (LoSh) & $35.0 \pm 0.2$ & $85.0$ & $30.0$ & $52.5$ \\" in table
+    assert r"Model & Seeds & J\&F & J & F & right object \\" in table
+    assert r"all (LoSh) & 3 & $35.0 \pm 0.2$ & $30.0$ & $40.0$ & $52.5$ \\" in table
     assert r"all (LoSh) & $+5.0\rlap{$^*$}$ & $[+4.5, +5.5]$ & \textless{}0.001" in table
     if not (shutil.which("pdflatex") and shutil.which("pdftotext")):
         pytest.skip("typesetting needs pdflatex and pdftotext")

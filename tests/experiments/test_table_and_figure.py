@@ -3,6 +3,7 @@
 import re
 import shutil
 import subprocess
+from itertools import product
 from pathlib import Path
 
 import numpy as np
@@ -12,7 +13,7 @@ import yaml
 from experiments.scoring import FOLDER, ROWS, command, project, stage, write_masks
 from fixtures.commits import commit, repository
 from fixtures.dataset_fixtures import make_refer_davis17, one_line_error
-from fixtures.own_folder_fixture import make_squares
+from fixtures.own_folder_fixture import make_squares, square
 from PIL import Image
 
 from losh.cli import main
@@ -20,6 +21,7 @@ from losh.core.configuration import load_params
 from losh.core.media.stores import FrameStore
 from losh.evaluate.bootstrap import read_table
 from losh.evaluate.mask_metrics import MASK_METRICS
+from losh.evaluate.overlays import spotlight
 from losh.experiments.figure import Picture
 from losh.experiments.report import _side_by_side
 from losh.experiments.runs import find_run
@@ -74,7 +76,7 @@ def test_the_latex_has_datasets_side_by_side_and_the_rows_as_named(monkeypatch):
     text = Path("t.tex").read_text()
     assert r"\multicolumn{4}{c}{d, test} & \multicolumn{3}{c}{e, test}" in text
     head, *rows = (line.split(" & ") for line in text.splitlines() if line.count(" & ") == 7)
-    assert head[1:6] == [r"J\&F", "mIoU", "oIoU", "pixels", "mIoU"]
+    assert head[1:6] == [r"J\&F", "J", "F", "pixels", "mIoU"]
     assert [row[0] for row in rows] == [r"a\_b", r"{[}Ours] 50\%", "c"]
     assert [row[2] for row in rows] == ["$33.3$", r"$\mathbf{100.0}$", "$0.0$"]
     assert re.fullmatch(r"\$\d\d\.000\$", rows[1][4]), "an own metric keeps its unit"
@@ -132,6 +134,40 @@ def test_pictures_are_of_the_scored_masks_and_run_no_network(kind, untrained, pr
     frame = next(iter(drawn.values())).rows[1][1][0][0]
     assert np.ptp(FrameStore(Path("data/frames/d")).frame(video, 0), axis=2).any()
     assert (np.ptp(frame, axis=2) > 0).mean() > 0.5, "the frames keep their colours"
+
+
+def test_a_figure_keeps_the_masks_colours_and_shows_the_truth_on_grass():
+    frame = np.full((200, 300, 3), (128, 255, 128), np.uint8)
+    predicted, truth = np.zeros((2, 200, 300), bool)
+    predicted[50:150, 20:120], truth[50:150, 170:270] = True, True
+    frame[predicted] = 0, 0, 255
+    picture = spotlight(frame, predicted, truth)
+    assert (picture[predicted] == (0, 0, 255)).all() and (picture[0, 0] == frame[0, 0] // 2).all()
+    assert (picture[100, 168] == 255).all() and (picture[100, 167] == 0).all()
+
+
+def test_no_figure_is_called_differ_where_the_models_agree(drawn):
+    make_squares(folder := Path("clips"), *SQUARES[:2])
+    for name, video, t in product("ab", VIDEOS[:2], range(4)):
+        mask = 255 * square(1)
+        if name == "b" and video == "v0":
+            mask[tuple(np.argwhere(mask)[0])] = 0
+        if (name, video, t) == ("b", "v1", 2):  # neither the first, the middle nor the last frame
+            mask[:] = 0
+        (path := Path(name, video, "0", f"{t}.png")).parent.mkdir(parents=True, exist_ok=True)
+        Image.fromarray(mask).save(path)
+    command("a", "b", folder=folder, options=["--pictures", "out"])
+    assert [x.stem for x in Path("out").glob("differ*.png")] == ["differ-clips-v1-0"]
+    assert ious(drawn["v1/0"])["b"] == [1, 0, 1]
+
+
+def test_a_figure_has_a_labels_letters_or_a_note(capsys):
+    def figure(label):
+        return Picture("v/0", "a", [(label, [(np.zeros((9, 9, 3), np.uint8), "")])]).encoded("png")
+
+    assert figure("基线") != figure("本文") or "基" in capsys.readouterr().err
+    figure("\U00030ede")
+    assert "font" in capsys.readouterr().err
 
 
 def test_a_refusal_writes_no_file(capsys):

@@ -14,7 +14,8 @@ app = typer.Typer()
 Out = typer.Option("--out", "-o")
 Overwrite = Annotated[bool, typer.Option("--overwrite", help="even if it holds your work")]
 Tables = Annotated[list[Path] | None, typer.Option("--out", "-o", help=".csv, .md or .tex")]
-Labels = Annotated[list[str] | None, typer.Option(help="for each row")]
+Labels = Annotated[list[str] | None, typer.Option(help="for each name; equal ones join seeds")]
+Published = Annotated[bool, typer.Option("--published", help="add published scores")]
 Show = Annotated[list[str] | None, typer.Option(help="draw this VIDEO[/EXPRESSION[/FRAME]]")]
 Mode = Annotated[short_text_modes.Mode, typer.Option(help="what a short expression keeps")]
 
@@ -185,19 +186,22 @@ def upgrade(file: Annotated[Path, typer.Argument()] = Path("params.yaml")) -> No
 
 @app.command()
 def compare(
-    names: Annotated[list[str] | None, typer.Argument(help="experiments, commits or tags")] = None,
+    names: Annotated[
+        list[str] | None, typer.Argument(help="experiments, commits, tags, or 'idea-*'")
+    ] = None,
     everything: Annotated[
         bool, typer.Option("--all", "-A", help="experiments of other commits too")
     ] = False,
     out: Tables = None,
     label: Labels = None,
+    published: Published = False,
     overwrite: Overwrite = False,
 ) -> None:
     """Show the scores that runs stored; `score` computes on today's labels."""
     require_repository("losh compare")
     from losh.experiments.compare import compare as run
 
-    run(names or (), everything, out or (), label or (), overwrite)
+    run(names or (), everything, out or (), label or (), overwrite, published)
 
 
 @app.command()
@@ -220,8 +224,8 @@ def score(
     model: Annotated[
         list[str],
         typer.Option(
-            help="as in `losh predict`, or a commit, a released checkpoint, or a folder or zip of "
-            "masks; once for each"
+            help="as in `losh predict`, or a commit, 'idea-*', a released checkpoint, or a folder "
+            "or zip of masks; once for each"
         ),
     ],
     folder: Annotated[
@@ -230,6 +234,7 @@ def score(
     ] = None,
     out: Tables = None,
     label: Labels = None,
+    published: Published = False,
     pictures: Annotated[Path | None, typer.Option(help="folder for figures of masks")] = None,
     show: Show = None,
     split: Annotated[str | None, typer.Option(help="only this one, such as test")] = None,
@@ -249,7 +254,8 @@ def score(
     from losh.experiments.score.command import Asked, score_models
 
     files = out or (), pictures, show or ()
-    score_models(Asked(folder, model, label or (), *files, split, allow_missing, overwrite), code)
+    options = split, allow_missing, overwrite, published
+    score_models(Asked(folder, model, label or (), *files, *options), code)
 
 
 @app.command()

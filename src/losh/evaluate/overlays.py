@@ -10,6 +10,8 @@ TRUTH = (128, 255, 128)
 """Light green in RGB: the true mask. The prediction is red."""
 TINT = 0.6
 """Opacity of a mask on a grey frame."""
+MAGENTA, WHITE, DIMMED = (255, 0, 255), (255, 255, 255), 0.5
+"""Of `spotlight`: the lines of the prediction and of the truth, and the brightness of the rest."""
 _HEIGHT = 360
 """Pixels; smaller frames are enlarged to about this height."""
 _WIDEST = 7
@@ -57,12 +59,30 @@ def draw_masks(
     return picture
 
 
+def spotlight(frame: np.ndarray, predicted: np.ndarray | None, truth: np.ndarray) -> np.ndarray:
+    """Dim all but the predicted mask, which so keeps the colours that a sentence may name.
+
+    It is outlined in magenta, and the truth in white. Without a prediction, the truth stays bright.
+    The arguments are those of `draw_masks`.
+    """
+    size = frame.shape[0], frame.shape[1]
+    mask = resize_mask(truth if predicted is None else predicted, size)
+    picture = np.where(mask[..., None], frame, frame * DIMMED).astype(np.uint8)
+    if predicted is not None:  # wider than the truth's line, which may lie on it
+        _outline(picture, mask, MAGENTA, outside=4, inside=-1)
+    _outline(
+        picture, resize_mask(truth, size), WHITE, outside=2 if predicted is None else 1, inside=-1
+    )
+    return picture
+
+
 def _outline(
     picture: np.ndarray, mask: np.ndarray, colour: tuple[int, int, int], outside: int, inside: int
 ) -> None:
     """Draw a line with black edges in place, so many px outside and inside a mask's boundary.
 
-    Nothing is drawn inside a small or thin mask, of which the line would hide most.
+    Nothing is drawn inside a small or thin mask, of which the line would hide most, nor for a
+    negative `inside`.
     """
     pixels = mask.astype(np.uint8)
     # Large frames are shown smaller, but a small object must not become all outline.
@@ -77,4 +97,4 @@ def _outline(
     is_thin = np.count_nonzero(core(_WIDEST)) < 0.6 * np.count_nonzero(pixels)
     for edge, paint in ((1, (0, 0, 0)), (0, colour)):
         grown = cv2.dilate(pixels, disc(outside + edge))
-        picture[grown > (pixels if is_thin else core(inside + edge))] = paint
+        picture[grown > (pixels if is_thin or inside < 0 else core(inside + edge))] = paint

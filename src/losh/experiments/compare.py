@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Any
 
@@ -21,17 +21,19 @@ from losh.experiments.runs import (
     sample_table,
     unique_names,
 )
+from losh.experiments.seeds import Record, require_seeds, select
 from losh.experiments.table.comparison import (
     Comparison,
     Run,
+    add_published,
     compare_runs,
     deciding_first,
-    labels_for,
     of_split,
 )
 from losh.experiments.table.files import require_outputs, write_output
 from losh.experiments.table.layout import CHOICES, screen
 from losh.report.comparability import OTHER_SAMPLES
+from losh.report.control import SEED
 from losh.report.scores import as_text, code_changes, dropped_start, partial_start
 
 COMMIT_BASELINE = "git add params.yaml dvc.lock metrics && git commit -m Baseline"
@@ -48,6 +50,10 @@ class _Row:
     start: Experiment | None
     """What its changes and gains are counted from."""
 
+    @cached_property
+    def record(self) -> Record:
+        return Record(self.name, self.entry.rev)
+
 
 def compare(
     names: Sequence[str] = (),
@@ -55,39 +61,47 @@ def compare(
     outputs: Sequence[Path] = (),
     labels: Sequence[str] = (),
     overwrite: bool = False,
+    published: bool = False,
 ) -> None:
     """Print each run's scores and changes, the verdict, and notes on what could mislead.
 
     Scores that an earlier run left are not shown.
 
     Args:
-        names: of runs, which are held against the first. Without any, the current commit's
-            experiments are held against that.
+        names: of runs, or patterns of experiments; the rows are held against the first. Without
+            any, the current commit's experiments are held against that.
         everything: also the experiments of other commits, each against its own.
         outputs: files for the table.
+        published: add the published scores of the benchmarks.
 
     Raises:
-        UserError: a name is unknown, or an output cannot be written or would hold no score.
+        UserError: a name is unknown, the runs of a label differ in more than their seed, or an
+            output cannot be written or would hold no score.
     """
     require_outputs(outputs, overwrite)
     if names and everything:
         raise UserError("--all lists all experiments", "Leave out either that or the names")
-    if named := labels_for(names, labels):
+    if named := select(names, labels):
         found = read_named([*named])
         rows = [_Row(one, one.name, named[one.name], found[0]) for one in found]
+        require_seeds([row.record for row in rows], named)
     else:
         found = _without_repeated_workspace(read_experiments(everything))
         unique = zip(found, unique_names(found), strict=True)
         rows = [_Row(one, name, name, _start_of(one, found)) for one, name in unique]
     comparisons = [*_comparisons(rows)]
-    counts = [(row.entry.training.get("parameters") or {}).get("all") for row in rows]
+    kinds = {k: x.params.get(f"datasets.{k}.kind", "") for x in found for k in x.data}
+    notes = [add_published(comparisons, kinds)] if published else []
+    by_label = {row.label: [x for x in rows if x.label == row.label] for row in rows}
+    counts = [(x.entry.training.get("parameters") or {}).get("all") for x, *_ in by_label.values()]
     sizes = [f"{count / 1e6:.3f} M" if count else "" for count in counts]
     last = [("params", sizes)] * (len({*sizes} - {""}) > 1)
-    last += [("changed", [_changes(row, found) for row in rows])]
-    text = screen(comparisons, [row.label for row in rows], last)
-    notes = [note for row in rows for note in _notes(row)]
-    notes += [] if named else filter(None, [_baseline_note(found)])
-    print("\n".join([text, *notes]))
+    last += [("changed", [_changes(x, found, bool(others)) for x, *others in by_label.values()])]
+    text = screen(comparisons, [*by_label], last)
+    for own in by_label.values():
+        notes += [note for x in own for note in _notes(x, x.name if own[1:] else x.label)]
+    notes += [] if named else [_baseline_note(found)]
+    print("\n".join([text, *filter(None, notes)]))
     if outputs and not comparisons:
         raise UserError(f"no run has scores for {outputs[0]}", "Run `dvc repro` first")
     for path in outputs:
@@ -110,14 +124,16 @@ def _comparisons(rows: list[_Row]) -> Iterator[Comparison]:
                 samples = of_split(table_of(dataset, entry.rev), split)
                 remarks = [*_unlike(entry, part, found).values(), *_of_training(entry.training)]
                 about = entry.marks.get(dataset, {}), remarks, entry.data[dataset]
-                runs[row.name] = Run(row.name, row.label, entry.scores[part], samples, *about)
-            for row in (row for row in scored if row.start is not row.entry):
-                runs[row.name].start = next(
-                    (runs[other.name] for other in scored if other.entry is row.start), None
+                start = next((x.label for x in rows if x.entry is row.start), None)
+                if start == row.label or all(x.label != start for x in scored):
+                    start = None
+                runs[row.name] = Run(
+                    row.record, row.label, entry.scores[part], samples, *about, start
                 )
             one = compare_runs(dataset, split, [*runs.values()], [*CHOICES])
             sole = " and ".join(scored[0].entry.data[dataset].scored)
             one = replace(one, split=split or sole, decides=decides)
+            one.advice = one.way_to_join("losh compare")
             if one.obstacle == OTHER_SAMPLES:
                 models = (str(DEFAULT_MODEL) if x == "workspace" else x for x in runs)
                 command = ["losh", "score", *(x for name in models for x in ("--model", name))]
@@ -141,9 +157,9 @@ def _without_repeated_workspace(experiments: list[Experiment]) -> list[Experimen
     return [one for one in experiments if one.rev != "workspace" or state(one) not in saved]
 
 
-def _notes(row: _Row) -> Iterator[str]:
+def _notes(row: _Row, name: str) -> Iterator[str]:
     """Say why a row has no scores, or why they do not show the effect of its changes."""
-    entry, name, start = row.entry, row.label, row.start
+    entry, start = row.entry, row.start
     changed = _changed_keys(entry, start)
     for dataset, why in entry.outdated.items():
         yield f"{name}, {dataset}: unscored, since {why}{_way_to_score(entry)}"
@@ -217,7 +233,7 @@ def _baseline_note(experiments: list[Experiment]) -> str:
     )
 
 
-def _changes(row: _Row, experiments: list[Experiment]) -> str:
+def _changes(row: _Row, experiments: list[Experiment], has_seeds: bool) -> str:
     """Return a row's state, the changed parameters as `-S` takes them, its files and its marks."""
     entry = row.entry
     words = ["unscored"] if entry.outdated else [entry.state] * (entry.state != "success")
@@ -226,6 +242,7 @@ def _changes(row: _Row, experiments: list[Experiment]) -> str:
         if key in entry.params
         else f"without {key}"
         for key in _changed_keys(entry, row.start)
+        if not (has_seeds and key == SEED)
     ]
     marks = {
         "resumed across an edit": code_changes(entry.training),

@@ -1,6 +1,6 @@
 """Choose sentences, and draw the truth and several runs' masks on their frames."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain, zip_longest
 from typing import Any
@@ -14,13 +14,15 @@ from losh.core.media.stores import FrameStore
 from losh.errors import UserError
 from losh.evaluate.bootstrap import SAMPLE
 from losh.evaluate.mask_files import MaskNames
-from losh.evaluate.overlays import draw_masks
+from losh.evaluate.overlays import spotlight
 from losh.experiments.figure import Picture, Tile
 
 EXTREMES, FRAMES, LONG_SIDE = 3, 3, 480
 """Sentences of each kind that are shown where none is chosen; most frames of each; their pixels."""
-MAGENTA = (255, 0, 255)
-"""Of predictions. Red would vanish on red objects, since the frames keep their colours."""
+APART = 0.05
+"""Runs whose scores of a sentence are closer than this agree on it."""
+_SEARCHED = 32
+"""Most frames of a video whose masks are in memory at once."""
 _SENTENCE = [*SAMPLE[:-1], "instance", "text"]
 
 
@@ -62,10 +64,23 @@ class SideBySide:
         spread = self._scores.max(axis=1) - self._scores.min(axis=1)
         means = self._scores.groupby(_SENTENCE).transform("mean")
         lead = (means.max(axis=1) - means.min(axis=1)).sort_values(ascending=False, kind="stable")
-        lead = lead[lead > 0]
+        lead = lead[lead >= APART]
         by_leader = lead.groupby(means.idxmax(axis=1)[lead.index], sort=False)
         firsts = ([*own.groupby("video").head(1).index] for _, own in by_leader)
         return self._chosen([*filter(None, chain(*zip_longest(*firsts)))], spread)
+
+    def where_apart(self, shown: Shown, runs: Mapping[str, Masks]) -> Shown | None:
+        """Return a sentence in frames where the runs' IoUs differ; None if it has no such frame.
+
+        Of a whole video, these are the frames that differ most in each of its parts.
+        """
+        frames = shown.frames if shown.row.frame else self._frames(shown.row)
+        frames = frames[:: 1 + len(frames) // _SEARCHED]
+        masks = zip(*(read(Shown(shown.row, frames)) for read in runs.values()), strict=True)
+        spread = [np.ptp(self._ious(shown.row, t, x)) for t, x in zip(frames, masks, strict=True)]
+        parts = np.array_split(np.arange(len(frames)), min(FRAMES, len(frames)))
+        chosen = [frames[max(part, key=spread.__getitem__)] for part in parts]
+        return Shown(shown.row, chosen) if max(spread) >= APART else None
 
     def worst(self) -> list[Shown]:
         """Return the sentences with the lowest mean score of all runs."""
@@ -82,16 +97,19 @@ class SideBySide:
         row, masks = shown.row, {label: read(shown) for label, read in runs.items()}
         rows: list[tuple[str, list[Tile]]] = [(label, []) for label in ("truth", *runs)]
         for i, t in enumerate(shown.frames):
-            annotation = self.store.annotation(row.video, t)
-            truth, counted = annotation.mask(row.instance), ~annotation.void()
+            truth = self.store.annotation(row.video, t).mask(row.instance)
             height, width = (max(1, x * LONG_SIDE // max(truth.shape)) for x in truth.shape)
             frame = resize_frame(self.store.frame(row.video, t), (height, width))
-            rows[0][1].append((draw_masks(frame, None, truth), self.names.frame(row.video, t)))
-            for label, tiles in rows[1:]:
-                overlap = float(iou(*areas_of(masks[label][i] & counted, truth & counted)))
-                drawn = draw_masks(frame, masks[label][i], truth, colour=MAGENTA)
-                tiles.append((drawn, f"IoU {overlap:.2f}"))
+            rows[0][1].append((spotlight(frame, None, truth), self.names.frame(row.video, t)))
+            ious = self._ious(row, t, (own[i] for own in masks.values()))
+            for (label, tiles), overlap in zip(rows[1:], ious, strict=True):
+                tiles.append((spotlight(frame, masks[label][i], truth), f"IoU {overlap:.2f}"))
         return Picture(self._name(shown), row.text, rows)
+
+    def _ious(self, row: Any, t: int, masks: Iterable[np.ndarray]) -> list[float]:
+        annotation = self.store.annotation(row.video, t)
+        truth, counted = annotation.mask(row.instance), ~annotation.void()
+        return [float(iou(*areas_of(mask & counted, truth & counted))) for mask in masks]
 
     def _chosen(self, samples: list[tuple[str, ...]], interest: pd.Series) -> list[Shown]:
         """Return the sentences of the first samples, each of another video.

@@ -68,6 +68,9 @@ def show() -> None:
     names = dict(zip((one.rev for one in experiments), unique_names(experiments), strict=True))
     params = {one.rev: one.params for one in experiments if one.rev and one.scores}
     runs["experiment"] = runs["rev"].map({rev: names[rev] for rev in params})
+    runs["weight_counts"] = runs["rev"].map(
+        {x.rev: x.training.get("parameters") for x in experiments}.get
+    )
     by_score = _by_main_score(runs) if len(runs) else {}
     tables = {x: standings(part, x, read_samples, params) for x, part in by_score.items() if x}
     if tables:
@@ -104,7 +107,7 @@ def show() -> None:
             effects |= effect(part, score, read_samples)
             stem = f"{path.stem}_{score}" if written[1:] else path.stem
             tex, pdf, png = (path.with_name(f"{stem}.{end}") for end in ("tex", "pdf", "png"))
-            text = layout.latex(tables[score], standings_by_set(part, score, read_samples))
+            text = layout.latex(stem, tables[score], standings_by_set(part, score, read_samples))
             with atomic_write(tex) as file:
                 file.write_text(text, encoding="utf-8")
             draw(part, score, png, read_samples)

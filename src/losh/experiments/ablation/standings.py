@@ -27,6 +27,7 @@ from losh.experiments.ablation.comparison import (
 from losh.experiments.ablation.results import GROUP
 from losh.experiments.model_use import how_to_use
 from losh.experiments.table.comparison import deciding_first
+from losh.experiments.table.layout import J_AND_F
 from losh.experiments.table.standings import Gain, Standings
 from losh.report.control import RULE, SWITCHES
 
@@ -40,13 +41,13 @@ def standings(
     """Return those of each dataset and split.
 
     Args:
-        runs: of `results.newest`, with the column `experiment`.
+        runs: of `results.newest`, with the columns `experiment` and `weight_counts`.
         score: by which rows are compared.
         params: an experiment's commit -> its values of params.yaml, by dotted key.
     """
     found = []
     for part, about in _parts(runs, score):
-        keys = dict.fromkeys([score, *main_keys([part]), ACCURACY])
+        keys = dict.fromkeys([score, *main_keys([part]), *J_AND_F, ACCURACY])
         one = _compared(about, part, "", [key for key in keys if key in part], samples)
         rows = {str(label): own for label, own in part.groupby("label", sort=False)}
         best = rows.pop(one.best)
@@ -98,6 +99,10 @@ def _compared(
     means = rows[[prefix + key for key in keys]].mean().set_axis(keys, axis="columns")
     deviations = rows[prefix + keys[0]].std().to_dict()
     one = replace(about, scores=means, deviations=deviations, gains={}, leads={})
+    one.seeds = rows[prefix + keys[0]].count().to_dict()
+    one.weights = (
+        rows["weight_counts"].first().dropna().to_dict() if "weight_counts" in runs else {}
+    )
     for key in (key for key in keys if key in (keys[0], ACCURACY, *MASK_METRICS)):
         lines = differences(runs, prefix + key, AGAINST_BASE, samples)
         labelled = lines.merge(runs[[*GROUP, "label"]].drop_duplicates(), on=GROUP)

@@ -1,6 +1,7 @@
 """`losh score`: have each model scored on each dataset, and show the comparison."""
 
 import os
+import shlex
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import chdir, redirect_stdout
@@ -22,14 +23,15 @@ from losh.experiments.score.datasets import Dataset, find_datasets
 from losh.experiments.score.models import find_candidate
 from losh.experiments.score.pictures import Pictures
 from losh.experiments.score.scoring import Scored, score_dataset, way_to_use
+from losh.experiments.seeds import Record, require_seeds, select
 from losh.experiments.shown_masks import scored_masks
 from losh.experiments.side_by_side import require_known
 from losh.experiments.table.comparison import (
     Comparison,
     Run,
+    add_published,
     compare_runs,
     deciding_first,
-    labels_for,
     of_split,
 )
 from losh.experiments.table.files import require_outputs, write_output
@@ -50,6 +52,7 @@ class Asked:
     split: str | None
     allow_missing: bool
     overwrite: bool
+    published: bool = False
 
 
 def score_models(asked: Asked, code: StartingCode) -> None:
@@ -63,7 +66,7 @@ def score_models(asked: Asked, code: StartingCode) -> None:
             output would replace the user's work.
     """
     require_outputs(asked.outputs, asked.overwrite)
-    labels, pictures = labels_for(asked.names, asked.labels), Pictures(asked.pictures, asked.show)
+    pictures = Pictures(asked.pictures, asked.show)
     require_free_names()
     keep_freed_memory()
     above = () if PARAMS.exists() else Path.cwd().parents
@@ -75,8 +78,11 @@ def score_models(asked: Asked, code: StartingCode) -> None:
         redirect_stdout(sys.stderr),
         without_status(),
     ):
+        labels = select(asked.names, asked.labels, here)
         params, datasets = find_datasets(asked.folder and here / asked.folder)
         models = [find_candidate(name, Path(copies), here) for name in labels]
+        records = {x.name: Record(x.name, x.commit.rev if x.commit else "") for x in models}
+        require_seeds([*records.values()], labels)
         for dataset in datasets:
             with dataset.opened(datasets) as has_masks:
                 if has_masks:
@@ -89,8 +95,7 @@ def score_models(asked: Asked, code: StartingCode) -> None:
                         if not dataset.remove_damaged():
                             raise
                         scored = score_dataset(*given)
-                    has_details = any(x.suffix.lower() != ".tex" for x in asked.outputs)
-                    comparisons += _compare(dataset, scored, labels, pictures, has_details)
+                    comparisons += _compare(dataset, scored, records, labels, pictures, asked)
                 elif len(datasets) > 1:
                     print(f"note: {dataset.name} is left out, as it has no public test masks")
     if not comparisons:
@@ -99,7 +104,9 @@ def score_models(asked: Asked, code: StartingCode) -> None:
             f"{', '.join(one.name for one in datasets)}: {lack} masks",
             "Put some videos into the split test. `dvc repro` writes a benchmark's submission",
         )
-    print(screen(comparisons), flush=True)
+    kinds = {one.name: one.given.kind for one in datasets}
+    lacking = add_published(comparisons, kinds) if asked.published else ""
+    print("\n".join(filter(None, [screen(comparisons), lacking])), flush=True)
     require_known(asked.show, pictures.datasets)
     for path in () if asked.overwrite else (*asked.outputs, *pictures.files):
         require_replaceable(path)  # the user may have saved one meanwhile
@@ -115,27 +122,34 @@ def score_models(asked: Asked, code: StartingCode) -> None:
 def _compare(
     dataset: Dataset,
     scored: list[Scored],
+    records: dict[str, Record],
     labels: dict[str, str],
     pictures: Pictures,
-    has_details: bool,
+    asked: Asked,
 ) -> Iterator[Comparison]:
     """Yield a comparison of each split, against the first model, and draw its pictures."""
     if not scored:
         return
-    data, by_label = scored[0].plan.data, {labels[x.plan.model.name]: x for x in scored}
+    data, by_name = scored[0].plan.data, {x.plan.model.name: x for x in scored}
+    has_details = any(x.suffix.lower() != ".tex" for x in asked.outputs)
     subjects = dataset.subjects(data.expressions()["text"]) if has_details else {}
-    setups = {label: x.setup for label, x in by_label.items() if x.setup.masks is not NO_MASKS}
+    command = shlex.join(["losh", "score", *map(str, filter(None, [asked.folder]))])
     for split, decides in deciding_first([*splits_of(scored[0].scores)] or [""]).items():
-        runs = list[Run]()
-        for label, x in by_label.items():
+        runs, first = list[Run](), labels[scored[0].plan.model.name]
+        for name, x in by_name.items():
             values = flat(x.scores[split] if split else x.scores)
             marks = {key: x.scores[key] for key in MARKS if key in x.scores and key != GIVEN}
-            run = Run(x.plan.model.name, label, values, of_split(x.samples, split), marks)
-            runs.append(replace(run, start=runs[0] if runs else None))
+            run = Run(records[name], labels[name], values, of_split(x.samples, split), marks)
+            runs.append(replace(run, start=None if run.label == first else first))
         one = compare_runs(dataset.name, split, runs)
         sole = sorted({data.store.videos[video]["split"] for video in scored[0].samples["video"]})
         one = replace(one, split=split or " and ".join(sole), decides=decides, subjects=subjects)
-        one.advice = "" if one.obstacle else way_to_use(one.best, by_label[one.best].plan)
-        if len(setups) == len(scored):  # a chooser is scored on pictures by boxes, without masks
-            pictures.add(one, data.store, {k: scored_masks(x.masks, x) for k, x in setups.items()})
+        # A row shows its first seed: the best one would be a choice on the test set.
+        shown = {run.label: by_name[run.record.name] for run in one.runs}
+        way = "" if one.obstacle else way_to_use(one.best, shown[one.best].plan)
+        one.advice = one.way_to_join(command, "--model") or way
+        # A chooser is scored on pictures by boxes, without masks.
+        if all(x.setup.masks is not NO_MASKS for x in scored):
+            masks = {k: scored_masks(x.setup.masks, x.setup) for k, x in shown.items()}
+            pictures.add(one, data.store, masks)
         yield one

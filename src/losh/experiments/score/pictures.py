@@ -35,13 +35,19 @@ class Pictures:
         """Draw the sentences of `show`, or else the extremes of a deciding split."""
         if not (self.folder and (self.show or one.decides)):
             return
-        both = SideBySide(store, [run.samples for run in one.runs if run.samples is not None])
+        tables = [run.seeds[0].samples for run in one.runs]
+        both = SideBySide(store, [table for table in tables if table is not None])
+        masks = {
+            x.label + f", seed {x.record.seed}" * bool(x.joined): masks[x.label] for x in one.runs
+        }
         self.datasets.append(both)
         if self.show:
             chosen = [("shown", x) for name in self.show for x in both.named(name)]
         else:
-            chosen = [("differ", x) for x in both.differing()]
-            chosen += [("worst", x) for x in both.worst() if ("differ", x) not in chosen]
+            differing = [y for x in both.differing() if (y := both.where_apart(x, masks))]
+            seen = {both.names.expression(x.row) for x in differing}
+            worst = (x for x in both.worst() if both.names.expression(x.row) not in seen)
+            chosen = [("differ", x) for x in differing] + [("worst", x) for x in worst]
         for kind, shown in chosen:
             picture = both.draw(shown, masks)
             stem = "-".join([kind, one.dataset, *map(quoted, picture.name.rsplit("/", 2))])

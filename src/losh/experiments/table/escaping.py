@@ -31,6 +31,7 @@ _LATEX: dict[str, str | int | None] = {
     **{sign: f"${code}$" for sign, code in _MATH.items()},
     **dict(zip("ΑΒΕΖΗΙΚΜΝΟΡΤΧ", "ABEZHIKMNOPTX", strict=True)),
     "-": "-{}",
+    "\N{ZERO WIDTH SPACE}": r"\allowbreak{}",
     "\\": r"\textbackslash{}",
     "~": r"\textasciitilde{}",
     "^": r"\textasciicircum{}",

@@ -14,7 +14,7 @@ from losh.errors import UserError
 from losh.evaluate.main_scores import marks_of
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.experiments.table import formats, layout
-from losh.experiments.table.comparison import Comparison
+from losh.experiments.table.comparison import Comparison, Run
 from losh.experiments.table.escaping import markdown_text
 from losh.experiments.table.formats import Column, Number
 from losh.experiments.table.standings import Gain
@@ -23,7 +23,9 @@ SENTENCES = 5
 """So many are shown in Markdown."""
 _FIRST = ["dataset", "split", "by", "group", "video", "model", "sentences"]
 _LAST = ["difference", "low", "high", "against", "gain", "gain_low", "gain_high", "marks"]
-"""Columns of the CSV around the scores: a model minus the best, and minus the row `against`."""
+_SEEDS = ["seeds", "deviation", "p"]
+"""Columns of the CSV around the scores: a model minus the best, and minus the row `against`; the
+main score's deviation over seeds, and the gain's p."""
 
 
 def require_outputs(paths: Sequence[Path], overwrite: bool) -> None:
@@ -39,21 +41,23 @@ def write_output(path: Path, comparisons: Sequence[Comparison]) -> None:
     """Write them in the format of the file's suffix."""
     if (suffix := path.suffix.lower()) == ".csv":
         table = pd.DataFrame([row for one in comparisons for row in _records(one)], dtype=object)
-        table = table[[*_FIRST, *table.columns.drop([*_FIRST, *_LAST]), *_LAST]]
+        table = table[[*_FIRST, *table.columns.drop([*_FIRST, *_LAST, *_SEEDS]), *_LAST, *_SEEDS]]
         rows = table.map(lambda x: round(x, 6) if isinstance(x, float) else x).map(
             lambda x: "" if pd.isna(x) else x
         )
         write_table(path, rows.itertuples(index=False), [*table])
     else:
         pages = (part for one in comparisons for part in _markdown(one))
-        text = "\n\n".join(pages) + "\n" if suffix == ".md" else layout.latex(comparisons)
+        text = (
+            "\n\n".join(pages) + "\n" if suffix == ".md" else layout.latex(path.stem, comparisons)
+        )
         with atomic_write(path) as part:
             part.write_text(text, encoding="utf-8")
     write_manifest(path)
 
 
 def _records(one: Comparison) -> Iterator[dict[str, Any]]:
-    """Yield a line of the CSV for each model and each whole split, set, subject and sentence."""
+    """Yield a line of the CSV for each model and each whole split, seed, set, subject, sentence."""
     about, unknown = {"dataset": one.dataset, "split": one.split}, (math.nan, math.nan)
     for run in one.runs:
         whole = {"by": "all", "group": "", "video": "", "model": run.label}
@@ -62,16 +66,27 @@ def _records(one: Comparison) -> Iterator[dict[str, Any]]:
         gain = one.gains.get(one.score, {}).get(run.label, Gain(math.nan))
         high, low = lead.interval or unknown
         marks = [*(f"The scores {x}." for x in marks_of(run.marks)), *run.remarks]
-        last = [0 - lead.difference, 0 - low, 0 - high, run.start and run.start.label]
+        last = [0 - lead.difference, 0 - low, 0 - high, run.start]
         last += [gain.difference, *(gain.interval or unknown), " ".join(marks)]
-        scores = {"sentences": len(one.sentences) or ""} | {key: run.scores[key] for key in keys}
-        yield about | whole | scores | dict(zip(_LAST, last, strict=True))
+        last += [one.seeds.get(run.label), one.deviations.get(run.label), gain.p]
+        whole |= {"sentences": len(one.sentences) or ""}
+        yield about | whole | _own(run, keys) | dict(zip([*_LAST, *_SEEDS], last, strict=True))
+        for x in run.joined:
+            yield about | whole | {"by": "seed", "group": x.record.seed} | _own(x, keys)
+    for method, scores in one.published.items():
+        cited = f"Published for {one.benchmark}: {method.citation}, {method.source}"
+        yield about | {"by": "published", "model": method.name, "marks": cited} | scores
     lines = [(by, x, "", n, row) for by, t in one.groups.items() for x, n, *row in t.itertuples()]
     lines += [("sentence", key[-1], key[0], 1, row) for key, *row in one.sentences.itertuples()]
     for by, group, video, count, values in lines:
         for model, score in zip(one.sentences, values, strict=True):
             place = {"by": by, "group": group, "video": video, "model": model}
             yield about | place | {"sentences": count, one.score: score}
+
+
+def _own(run: Run, keys: list[str]) -> dict[str, float]:
+    """Return a run's scores by column; a user's metric may have the name of another."""
+    return {"own_" * (key in _SEEDS) + key: run.scores[key] for key in keys}
 
 
 def _markdown(one: Comparison) -> Iterator[str]:

@@ -1,17 +1,15 @@
-"""Write columns of texts and numbers as a table: for the screen, in Markdown or in LaTeX."""
+"""Write columns of texts and numbers as a table: for the screen or in Markdown."""
 
 import math
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import batched
 
 from tabulate import tabulate
 
-from losh.experiments.table.escaping import latex_text, markdown_text
+from losh.experiments.table.escaping import markdown_text
 
-_PAGE_WIDTH, _PAGE_LINES, _LONGEST_NAME = 84, 36, 24
-"""What fits a page of LaTeX's class article, in characters and lines of the screen's table."""
+_SHORTEST_RULE = 24
 
 
 @dataclass(frozen=True)
@@ -29,6 +27,9 @@ class Number:
     def text(self, for_paper: bool = False) -> str:
         """Return it with three decimals, or in percent with one."""
         factor, digits = (100, 1) if for_paper and self.is_share else (1, 3)
+        ends = [factor * x for x in self.values if self.values[1:] and abs(x) > 1e-6]
+        while not all(round(x, digits) for x in ends):  # an interval must not seem to reach 0
+            digits += 1
         text = ", ".join(f"{factor * x:{'+' * self.is_signed}.{digits}f}" for x in self.values)
         if not math.isnan(self.deviation):
             text += f" ± {factor * self.deviation:.{digits}f}"
@@ -61,7 +62,8 @@ def plain(names: Column, blocks: Sequence[Block], width: int, last: Sequence[Col
     """
     first, blocks = Block("", [names]), [*blocks, *[ending := Block("", [*last])] * bool(last)]
     tables = []
-    for some in [*_packed(len(_lines(first)[0]), blocks, width)] or [[]]:
+    room = width - len(_lines(first)[0])
+    for some in [*packed(blocks, lambda block: 3 + len(_lines(block)[0]), room)] or [[]]:
         lines = [*zip(*map(_lines, [first, *some]), strict=True)]
         if some == [ending] and blocks[1:]:
             lines = [line for line in lines if line[1].strip()]
@@ -79,26 +81,15 @@ def markdown(columns: Sequence[Column], marked_up: Sequence[str] = ()) -> str:
     return tabulate(zip(*cells, strict=True), header, "github", disable_numparse=True)
 
 
-def latex(names: Column, blocks: Sequence[Block], caption: str, notes: str = "") -> list[str]:
-    """Return `table` environments for booktabs, with the blocks side by side as far as they fit."""
-    longest = max(len(_text(cell)) for cell in (names[0], *names[1]))
-    tabulars = [
-        _tabular(names, some, is_long=longest > _LONGEST_NAME)
-        for some in _packed(min(longest, _LONGEST_NAME), blocks, _PAGE_WIDTH)
-    ]
-    lines = 4 + sum(math.ceil(len(_text(name)) / _LONGEST_NAME) for name in names[1])
-    return [
-        "\n".join(
-            [
-                r"\begin{table}[htbp]\centering\footnotesize\setlength{\tabcolsep}{4pt}",
-                rf"\caption{{{latex_text(caption)}}}\smallskip",
-                "\\par\\medskip\n".join(page),
-                *[rf"\par\smallskip\raggedright\scriptsize {latex_text(notes)}\par"] * bool(notes),
-                r"\end{table}",
-            ]
-        )
-        for page in batched(tabulars, max(1, _PAGE_LINES // lines), strict=False)
-    ]
+def packed[T](items: Sequence[T], width_of: Callable[[T], float], room: float) -> Iterator[list[T]]:
+    """Yield as many at a time as fit side by side; at least one."""
+    some = list[T]()
+    for item in items:
+        if some and sum(map(width_of, [*some, item])) > room:
+            yield some
+            some = []
+        some.append(item)
+    yield from [some] if some else []
 
 
 def _text(cell: Cell) -> str:
@@ -114,46 +105,5 @@ def _lines(block: Block) -> list[str]:
     cells = [[*map(_text, row)] for row in (header, *zip(*columns, strict=True))]
     head, *rows = tabulate(cells, (), "plain", disable_numparse=True, colalign=sides).split("\n")
     width = max(map(len, [title := _text(block.title), head, *rows]))
-    rule = "-" * min(width, max(len(title), len(head), _LONGEST_NAME))
+    rule = "-" * min(width, max(len(title), len(head), _SHORTEST_RULE))
     return [line.ljust(width) for line in (title, head, rule, *rows)]
-
-
-def _packed(first: int, blocks: Sequence[Block], width: int) -> Iterator[list[Block]]:
-    """Yield as many blocks at a time as fit beside a first column of this width; at least one."""
-    some, used = list[Block](), first
-    for block in blocks:
-        if used + (own := 3 + len(_lines(block)[0])) > width and some:
-            yield some
-            some, used = [], first
-        some, used = [*some, block], used + own
-    yield from [some] if some else []
-
-
-def _tabular(names: Column, blocks: list[Block], is_long: bool) -> str:
-    header, columns = zip(names, *(x for block in blocks for x in block.columns), strict=True)
-    titles, rules, start = "", "", 2
-    for block in blocks:
-        titles += rf" & \multicolumn{{{len(block.columns)}}}{{c}}{{{latex_text(block.title)}}}"
-        rules += rf"\cmidrule(l){{{start}-{start + len(block.columns) - 1}}}"
-        start += len(block.columns)
-    first, ragged = (r"p{0.28\linewidth}", r"\raggedright ") if is_long else ("l", "")
-    head, *rows = (
-        ragged + " & ".join(map(_latex_cell, row)) + r" \\"
-        for row in (header, *zip(*columns, strict=True))
-        if any(row[1:])
-    )
-    return "\n".join(
-        [
-            rf"\begin{{tabular}}{{@{{}}{first}{'r' * (len(columns) - 1)}@{{}}}}",
-            *(r"\toprule", rf"{titles} \\", rules, head, r"\midrule", *rows, r"\bottomrule"),
-            r"\end{tabular}",
-        ]
-    )
-
-
-def _latex_cell(cell: Cell) -> str:
-    if isinstance(cell, str):
-        return "--" if cell == "-" else latex_text(cell)
-    text = cell.text(for_paper=True).replace("±", r"\pm")
-    text = rf"\mathbf{{{text}}}" if cell.is_best else text
-    return f"${text}${latex_text(cell.suffix)}".replace("${*}", r"\rlap{$^*$}$")

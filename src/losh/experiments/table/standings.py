@@ -8,11 +8,13 @@ import numpy as np
 import pandas as pd
 import scipy  # which loads a subpackage only when it is used
 
+from losh.core.published_scores import Method
 from losh.evaluate import bootstrap
-from losh.evaluate.bootstrap import FEWEST_CLIPS, Interval
+from losh.evaluate.bootstrap import FEWEST_CLIPS
 from losh.report.comparability import excludes_zero
 
 FEW_CLIPS = "too few clips"
+_UNTESTED = f"a test takes the scores of the same {FEWEST_CLIPS} or more videos or recordings"
 
 
 @dataclass(frozen=True)
@@ -20,7 +22,7 @@ class Gain:
     """One model's score minus another's, with the tests that the data allow."""
 
     difference: float
-    interval: Interval | None = None
+    interval: bootstrap.Interval | None = None
     """Paired over videos."""
     p: float = math.nan
     """Of the paired t-test over seeds."""
@@ -76,6 +78,16 @@ class Standings:
     """A row for each model's label, and a column for each score; the main score comes first."""
     deviations: dict[str, float] = field(default_factory=dict)
     """Of a model's main score over its seeds."""
+    seeds: dict[str, int] = field(default_factory=dict)
+    """How many runs a model's scores are the means of."""
+    weights: dict[str, dict[str, int]] = field(default_factory=dict)
+    """The counts of a model's parameters, as in metrics/train.json."""
+    lone_seeds: list[str] = field(default_factory=list)
+    """The models that differ from another only in their seed. None of them is the best."""
+    published: dict[Method, dict[str, float]] = field(default_factory=dict)
+    """Others' scores on this split, which take part in no test."""
+    benchmark: str = ""
+    """The release and the split that those are of."""
     against: str = ""
     """What the gains are counted from."""
     gains: dict[str, dict[str, Gain]] = field(default_factory=dict)
@@ -131,10 +143,9 @@ class Standings:
                 for name, x in self.leads.items()
                 if x.without and x.without[1] < x.difference / 2
             )
-        why = f"a test takes the scores of the same {FEWEST_CLIPS} or more videos or recordings"
-        if has_p or has_interval:
-            tests = ["the interval includes 0"] * has_interval + ["p is 0.05 or more"] * has_p
-            why = " or ".join(tests)
-        rivals = " or ".join(close)
+        tests = ["the interval includes 0"] * has_interval + ["p is 0.05 or more"] * has_p
+        rivals, why = " or ".join(close), " or ".join(tests) or _UNTESTED
+        if all(lead.is_clear for lead in leads):
+            why = "it is behind on their shared seeds"
         text = f"The data cannot tell whether {self.best} is better than {rivals}: {why}."
         return f"{text} {self.closest}".strip()
