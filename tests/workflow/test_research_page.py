@@ -6,11 +6,13 @@ import re
 import subprocess
 from pathlib import Path
 
+import numpy as np
 import pandas as pd
 import pytest
 import torch
 import yaml
 from fixtures import fork_server
+from fixtures.commits import git
 from fixtures.manual_pages import commands, install, type_in
 from fixtures.repository import default_params
 from fixtures.tiny_training import ROOT, changed
@@ -36,6 +38,11 @@ def apply_edit(path: Path, diff: str) -> None:
     path.write_text(text, encoding="utf-8")
 
 
+def mean_iou(root: Path, experiment: str) -> float:
+    ref = git(root, "for-each-ref", "--format=%(refname)", f"refs/exps/*/*/{experiment}").strip()
+    return json.loads(git(root, "show", f"{ref}:metrics/eval/moving_shapes.json"))["mean_iou"]
+
+
 def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
     root = clone(tmp_path / "clone")
     install(root)
@@ -52,7 +59,7 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
             # `losh report` draws the page once; the stage would draw it in every run.
             target = " evaluate" if line.startswith("dvc exp run") else ""
             target = " train" if line.endswith("-n extended") else target
-            target = "" if line.endswith("parse_text") else target
+            target = "" if line.endswith(("parse_text", "--run-all")) else target
             said[line] = type_in(root, f"COLUMNS=300 {line}{target}", forked=True)
 
     training = json.loads((root / "metrics/train.json").read_text())
@@ -60,38 +67,37 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
     assert load_file(root / "data/model/model.safetensors")["base.context.weight"].any()
     table = said["losh compare"].split("\n\n")[0]
     rows = {line.split()[0]: line for line in table.splitlines()}
-    assert "bases/sgmg/network.py, bases/sgmg/parameters.py" in rows["idea"]
+    assert "bases/sgmg/network.py, bases/sgmg/parameters.py" in rows["idea-0"]
     assert "workspace" not in rows, "it would repeat the row idea"
     assert "(given masks)" in rows["theirs"]
     control, idea, theirs = (
         re.findall(r" (\d\.\d{3})(?! M)", x)
-        for x in (table.splitlines()[3], rows["idea"], rows["theirs"])
+        for x in (table.splitlines()[3], rows["idea-0"], rows["theirs"])
     )
     assert theirs == [*control[:2], control[3]] and float(control[0]) > 0.3, (
         "the same scores, and no mAP"
     )
     assert re.search(r"theirs +\S+ +\+0\.000 +\[\+0\.000, \+0\.000\]", table)
-    assert re.search(r"idea +\S+ +\S+ +\[\S+, \S+\]", table)
-    paper = re.findall(
-        r"^(Control|With context) & \D+([\d.]+)", (root / "table.tex").read_text(), re.M
-    )
-    assert [float(x) for _, x in paper[:2]] == pytest.approx(
-        [100 * float(x[0]) for x in (control, idea)], abs=0.11
-    )
+    assert re.search(r"idea-0 +\S+ +\S+ +\[\S+, \S+\]", table)
+    assert "To join the seeds" in said["losh compare"]
+    by_seed = [
+        [mean_iou(root, f"{row}-{seed}") for seed in range(3)] for row in ("control", "idea")
+    ]
+    means, deviations = np.mean(by_seed, 1), np.std(by_seed, 1, ddof=1)
+    row = r"^(?:Control|With context) & 3 & \S+M & \D+([\d.]+) \\pm ([\d.]+)"
+    paper = np.array(re.findall(row, (root / "table.tex").read_text(), re.M), float)
+    assert paper == pytest.approx(100 * np.stack([means, deviations], 1), abs=0.051)
     assert len([*root.glob("figures/*.pdf")]) == len([*root.glob("figures/*.png")]) > 0
-    diff = type_in(root, "dvc metrics diff idea theirs --targets metrics/main", forked=True)
+    diff = type_in(root, "dvc metrics diff idea-0 theirs --targets metrics/main", forked=True)
     assert "given_masks" in diff
     page = (root / "comparison.html").read_text()
     assert "are those of the masks in checkpoints/theirs.zip" in page
     assert "over the same clips" in page and 'alt="both runs on ms_test_0000/0"' in page
     assert any("no scores before training" in x for line, x in said.items() if "-n idea" in line)
     scored = pd.read_csv(root / "table.csv").query("by == 'all'").set_index("model")["mean_iou"]
-    stored = {"control": control[0], "idea": idea[0]}
-    assert scored.to_dict() == pytest.approx({k: float(x) for k, x in stored.items()}, abs=6e-4)
-    assert "control is run with its own code" in next(
-        x for k, x in said.items() if "losh score" in k
-    )
-    assert "predict moving_shapes" in said["dvc exp run -n control -S evaluate.write_masks=true"]
+    assert scored.to_dict() == pytest.approx({"control": means[0], "idea": means[1]}, abs=1e-4)
+    assert "with its own code" in next(x for k, x in said.items() if "losh score" in k)
+    assert "predict moving_shapes" in said["dvc exp run -n control-0 -S evaluate.write_masks=true"]
     assert "predict moving_shapes" not in said["dvc exp run -n recall"]
     assert " recall " in said["losh compare -A"].splitlines()[1]
     assert "recall" in json.loads((root / "data/evaluate/moving_shapes/intervals.json").read_text())
