@@ -70,9 +70,8 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
     assert "bases/sgmg/network.py, bases/sgmg/parameters.py" in rows["idea-0"]
     assert "workspace" not in rows, "it would repeat the row idea"
     assert "(given masks)" in rows["theirs"]
-    control, idea, theirs = (
-        re.findall(r" (\d\.\d{3})(?! M)", x)
-        for x in (table.splitlines()[3], rows["idea-0"], rows["theirs"])
+    control, theirs = (
+        re.findall(r" (\d\.\d{3})(?! M)", x) for x in (table.splitlines()[3], rows["theirs"])
     )
     assert theirs == [*control[:2], control[3]] and float(control[0]) > 0.3, (
         "the same scores, and no mAP"

@@ -253,9 +253,8 @@ def score(
     code = StartingCode()
     from losh.experiments.score.command import Asked, score_models
 
-    files = out or (), pictures, show or ()
-    options = split, allow_missing, overwrite, published
-    score_models(Asked(folder, model, label or (), *files, *options), code)
+    given = folder, model, label or (), out or (), pictures, show or (), split
+    score_models(Asked(*given, allow_missing, overwrite, published), code)
 
 
 @app.command()

@@ -64,12 +64,12 @@ def fill_in_published(recipe: dict[str, Any]) -> None:
 
     An unknown name stays, for the schema to refuse.
     """
-    section = recipe.get("evaluate")
-    for key, score in _OF_RECIPES.items() if isinstance(section, dict) else ():
-        figures = section and section.get(key)
-        for kind, name in figures.items() if isinstance(figures, dict) else ():
-            if isinstance(name, str) and (one := benchmark_of(kind)):
-                figures[kind] = one.scores.get(name, {}).get(score, name)
+    for key, score in _OF_RECIPES.items():
+        match recipe:
+            case {"evaluate": dict(section)} if isinstance(figures := section.get(key), dict):
+                for kind, name in figures.items():
+                    if isinstance(name, str) and (one := benchmark_of(kind)):
+                        figures[kind] = one.scores.get(name, {}).get(score, name)
 
 
 @cache

@@ -60,7 +60,8 @@ def _records(one: Comparison) -> Iterator[dict[str, Any]]:
     """Yield a line of the CSV for each model and each whole split, seed, set, subject, sentence."""
     about, unknown = {"dataset": one.dataset, "split": one.split}, (math.nan, math.nan)
     for run in one.runs:
-        whole = {"by": "all", "group": "", "video": "", "model": run.label}
+        size = len(one.sentences) or ""
+        whole = {"by": "all", "group": "", "video": "", "model": run.label, "sentences": size}
         keys = [key for key in (one.score, *layout.HEADINGS, *MASK_METRICS) if key in run.scores]
         lead = one.leads.get(run.label, Gain(0))
         gain = one.gains.get(one.score, {}).get(run.label, Gain(math.nan))
@@ -69,7 +70,6 @@ def _records(one: Comparison) -> Iterator[dict[str, Any]]:
         last = [0 - lead.difference, 0 - low, 0 - high, run.start]
         last += [gain.difference, *(gain.interval or unknown), " ".join(marks)]
         last += [one.seeds.get(run.label), one.deviations.get(run.label), gain.p]
-        whole |= {"sentences": len(one.sentences) or ""}
         yield about | whole | _own(run, keys) | dict(zip([*_LAST, *_SEEDS], last, strict=True))
         for x in run.joined:
             yield about | whole | {"by": "seed", "group": x.record.seed} | _own(x, keys)
