@@ -158,7 +158,7 @@ def test_no_lone_seed_wins_or_is_bold(save):
     one = compared(*runs[:2], run("masks", "masks", 0.8, j=0.1))
     assert "masks gives the best masks" in one.verdict
     assert "mathbf" not in written("tex", one).partition("control-1")[2].partition("\n")[0]
-    words = "--model control-0 --model control-1 --model masks --label control-0 --label control-0"
+    words = "--model control-0 --model control-1 --model masks --label control --label control"
     assert f"`losh score {words} --label masks`" in one.way_to_join("losh score", "--model")
     assert not compared(runs[0], runs[3]).way_to_join("losh compare")
 

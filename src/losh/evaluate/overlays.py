@@ -69,10 +69,8 @@ def spotlight(frame: np.ndarray, predicted: np.ndarray | None, truth: np.ndarray
     mask = resize_mask(truth if predicted is None else predicted, size)
     picture = np.where(mask[..., None], frame, frame * DIMMED).astype(np.uint8)
     if predicted is not None:  # wider than the truth's line, which may lie on it
-        _outline(picture, mask, MAGENTA, outside=4, inside=-1)
-    _outline(
-        picture, resize_mask(truth, size), WHITE, outside=2 if predicted is None else 1, inside=-1
-    )
+        _outline(picture, mask, MAGENTA, outside=5, inside=-1)
+    _outline(picture, resize_mask(truth, size), WHITE, outside=2, inside=-1)
     return picture
 
 

@@ -144,10 +144,12 @@ def joining_words(groups: Sequence[Sequence[Record]], option: str = "") -> str:
     """Return the arguments that make a row of each group; `option` precedes each name."""
     words, labels = list[str](), list[str]()
     for names in (sorted(run.name for run in group) for group in groups):
-        pattern = names[0].rstrip("0123456789") + "*"
-        own = [pattern] if names[1:] and pattern[1:] and _matching(pattern) == names else names
-        words, labels = words + own, labels + own[:1] * len(own)
-    pairs = [(option, x) for x in words] + [("--label", x) for x in labels if labels != words]
+        stem = names[0].rstrip("0123456789")
+        own = [f"{stem}*"] if names[1:] and stem and _matching(f"{stem}*") == names else names
+        label = stem.rstrip("-_.") if names[1:] else ""
+        taken = {"", *labels, *(group[0].name for group in groups if not group[1:])}
+        words, labels = words + own, labels + [names[0] if label in taken else label] * len(own)
+    pairs = [(option, x) for x in words] + [("--label", x) for x in labels if words[len(groups) :]]
     return shlex.join(x for pair in pairs for x in pair if x)
 
 

@@ -69,7 +69,7 @@ def _records(one: Comparison) -> Iterator[dict[str, Any]]:
         marks = [*(f"The scores {x}." for x in marks_of(run.marks)), *run.remarks]
         last = [0 - lead.difference, 0 - low, 0 - high, run.start]
         last += [gain.difference, *(gain.interval or unknown), " ".join(marks)]
-        last += [one.seeds.get(run.label), one.deviations.get(run.label), gain.p]
+        last += [str(one.seeds.get(run.label, "")), one.deviations.get(run.label), gain.p]
         yield about | whole | _own(run, keys) | dict(zip([*_LAST, *_SEEDS], last, strict=True))
         for x in run.joined:
             yield about | whole | {"by": "seed", "group": x.record.seed} | _own(x, keys)
