@@ -43,26 +43,45 @@ def test_a_project_is_committed_and_every_stage_waits_for_its_codes_digest(capsy
     assert all(dep.startswith(("data/", "metrics/")) or Path(dep).exists() for dep in deps)
 
 
-def test_in_a_repository_of_the_users_nothing_is_committed(capsys):
-    git("init")
-    main(["init", "study"])
-    assert not git("rev-list", "--all") and not Path("study/.git").exists()
-    assert "Commit its files" in capsys.readouterr().out
-
-
-@pytest.mark.integration
-def test_in_a_repository_of_the_users_queueing_at_once_loses_no_params():
+def users_repository():
+    """With a commit, a staged file and an untracked one; return its status."""
     git("init")
     git("config", "user.name", "t")
     git("config", "user.email", "t@example.invalid")
     git("commit", "--allow-empty", "-m", "first")
-    Path("mine.txt").touch()
+    for name in ("staged.txt", "mine.txt"):
+        Path(name).touch()
+    git("add", "staged.txt")
+    return git("status", "--porcelain")
+
+
+@pytest.mark.parametrize("folder", ["study", "."])
+def test_in_a_repository_of_the_users_only_the_project_is_committed(folder, capsys):
+    before = users_repository()
+    main(["init", folder])
+    assert git("status", "--porcelain") == before and not Path("study/.git").exists()
+    assert git("rev-list", "--count", "HEAD") == "2\n" and "committed" in capsys.readouterr().out
+
+
+@pytest.mark.integration
+def test_in_a_repository_of_the_users_queueing_loses_no_params():
+    users_repository()
     main(["init", "study"])
     before = Path("study/params.yaml").read_bytes()
+    git("reset")  # as an experiment in the workspace does
     with chdir("study"), Repo() as repo:
         repo.experiments.run(queue=True, params=["train.seed=1"])
     assert Path("study/params.yaml").read_bytes() == before
     assert "?? mine.txt" in git("status", "--porcelain")
+
+
+def test_a_commit_that_git_refuses_leaves_no_project():
+    before = users_repository()
+    Path(".git/hooks/pre-commit").write_text("#!/bin/sh\necho not on this branch; exit 1\n")
+    Path(".git/hooks/pre-commit").chmod(0o755)
+    with pytest.raises(UserError, match="not on this branch"):
+        init.init_project(Path("study"))
+    assert git("status", "--porcelain") == before and not Path("study").exists()
 
 
 @pytest.mark.parametrize("name", ["p", "p/params.yaml", "p/stages", "p/data/frames/mine/0.png"])

@@ -25,10 +25,11 @@ RESERVED = (".dvc", "dvc.lock", "scratch", SOURCE)
 
 
 def init_project(folder: Path, recipe: str | None = None) -> None:
-    """Make a project in a new folder, or beside other files; outside git, commit it.
+    """Make a project in a new folder, or beside other files, and commit its files.
 
     Raises:
-        UserError: there is no such recipe or no git, or files are in the way. Nothing is written.
+        UserError: there is no such recipe, files are in the way, or git is missing or cannot
+            commit. Nothing is written.
     """
     if not shutil.which("git"):
         raise UserError("git is not installed, and DVC needs it", "Install git")
@@ -43,19 +44,14 @@ def init_project(folder: Path, recipe: str | None = None) -> None:
         for name, content in files.items():
             _write(folder / name, content)
         write_json(folder / RECORD, record)
-        is_committed = _commit(folder, [*files, RECORD])
+        _commit(folder, [*files, RECORD])
     except BaseException:
         for path in filter(None, new):
             shutil.rmtree(path, ignore_errors=True)
             path.unlink(missing_ok=True)
         raise
-    if not is_committed:
-        print(
-            "Commit its files with git before `dvc exp run`: "
-            "`--queue` deletes a params.yaml that git does not track."
-        )
     steps = "\n".join(_first_steps(folder, files["params.yaml"]))
-    print(f"made a project with the recipe {recipe or SHIPPED_RECIPE}. {steps}")
+    print(f"made and committed a project with the recipe {recipe or SHIPPED_RECIPE}. {steps}")
     print("Then make that run the baseline that experiments are compared with:")
     print(f"  {COMMIT_BASELINE}")
 
@@ -151,22 +147,33 @@ def _write(path: Path, content: bytes) -> None:
         part.write_bytes(content)
 
 
-def _commit(folder: Path, names: list[str]) -> bool:
-    """Make a repository with a first commit, which experiments need; return whether it has one.
+def _commit(folder: Path, names: list[str]) -> None:
+    """Commit these files alone: into the repository that the folder belongs to, or a new one.
 
-    A repository that the folder already belongs to is the user's to commit to: the files are only
-    staged there.
+    Staging is not enough. An experiment in the workspace empties git's index, and
+    `dvc exp run --queue` then deletes the untracked params.yaml.
+
+    Raises:
+        UserError: git refuses, as in a merge or by a hook.
     """
 
-    def git(*words: str) -> int:
-        return subprocess.run(["git", *words], cwd=folder, capture_output=True).returncode
+    def git(*words: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
+            ["git", *words], cwd=folder, capture_output=True, encoding="utf-8", errors="replace"
+        )
 
     # 1: in a repository that does not ignore it.
-    if (folder / ".git").exists() or git("check-ignore", "dvc.yaml") == 1:
-        git("add", "--force", "--", *names)
-        return False
-    if git("init") or git("add", "--force", "--", *names):
+    is_inside = (folder / ".git").exists() or git("check-ignore", "dvc.yaml").returncode == 1
+    if not is_inside and git("init").returncode:
         raise UserError(f"git cannot make a repository in {folder}", "`git init` there says why")
-    is_nameless = git("var", "GIT_COMMITTER_IDENT")
+    is_nameless = git("var", "GIT_COMMITTER_IDENT").returncode
     author = ("-c", "user.name=losh init", "-c", "user.email=") if is_nameless else ()
-    return not git(*author, "commit", "--message", "Start a LoSh project")
+    commit = (*author, "commit", "--message", "Start a LoSh project")
+    for words in (("add", "--force"), commit):
+        if (done := git(*words, "--", *names)).returncode:
+            git("reset", "--quiet", "--", *names)
+            said = (done.stderr or done.stdout).strip().partition("\n")[0]
+            raise UserError(
+                f"git does not commit the project's files, which experiments need ({said})",
+                "Mend that" + ", or name a folder outside this repository" * is_inside,
+            )
