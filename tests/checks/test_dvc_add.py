@@ -214,15 +214,14 @@ def test_committed_edits_that_a_merge_dropped_are_named(join, year, monkeypatch)
     assert ("edits of masks/ride.json over" in advice) == (join != "checkout")
 
 
-@pytest.mark.parametrize("mine", [None, MINE, SOURCE / "expressions.csv"])
-def test_no_experiment_records_old_labels(mine, monkeypatch, capsys):
-    theirs = THEIRS if mine is MINE else SOURCE / "expressions.csv"
+@pytest.mark.parametrize("mine", [None, MINE, THEIRS, SOURCE / "expressions.csv"])
+def test_no_experiment_records_old_labels(mine, monkeypatch):
+    theirs = THEIRS if mine in (MINE, THEIRS) else SOURCE / "expressions.csv"
     corrected = corrected_elsewhere(file=theirs, is_fetched=bool(mine))
     if mine:
         edit(mine, b"mine")
     dvc("commit", f"{SOURCE}.dvc", force=True)  # as `dvc exp run` does first
-    require_stored([SOURCE])
-    assert "dvc pull" in capsys.readouterr().out
+    assert "dvc pull" in refusal()
     monkeypatch.setenv("DVC_EXP_BASELINE_REV", "HEAD")
     follow(refusal())
     require_stored([SOURCE])
@@ -238,12 +237,31 @@ def test_a_further_edit_is_only_to_be_added_and_committed(monkeypatch, capsys):
     advice = refusal()
     assert f"commit {SOURCE}.dvc" in advice and "dvc pull" not in advice
     follow(advice)
-    monkeypatch.setenv("DVC_EXP_BASELINE_REV", "HEAD")
-    require_stored([SOURCE])
-    assert f"commit {SOURCE}.dvc" in capsys.readouterr().out
-    commit()
+    with monkeypatch.context() as patch:  # an experiment records the .dvc file itself
+        patch.setenv("DVC_EXP_BASELINE_REV", "HEAD")
+        require_stored([SOURCE])
+    advice = refusal()
+    assert "dvc exp apply" in advice and "dvc pull" not in advice
+    git("config", "user.name", "t")
+    git("config", "user.email", "t@t.invalid")
+    follow(advice)
     require_stored([SOURCE])
     assert "note" not in capsys.readouterr().out
+
+
+def test_labels_that_no_applied_experiment_can_take_need_no_commit():
+    git("commit", "--allow-empty", "-qm.")
+    dvc("add", str(SOURCE))
+    require_stored([SOURCE])  # no commit has a .dvc file that could replace this one
+    commit()
+    edit(MINE)
+    commit()
+    git("update-ref", "refs/exps/ab/cdef/fixed", "HEAD")
+    git("update-ref", "refs/exps/apply/stash", "HEAD")
+    git("reset", "-q", "HEAD~")  # as after `dvc exp apply fixed`
+    require_stored([SOURCE])
+    git("update-ref", "-d", "refs/exps/ab/cdef/fixed")  # the next `dvc exp apply` clears the stash
+    assert "git commit" in refusal()
 
 
 def test_the_guard_needs_neither_the_program_git_nor_the_usual_name(monkeypatch):

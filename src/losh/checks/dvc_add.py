@@ -21,12 +21,14 @@ BASELINE = "DVC_EXP_BASELINE_REV"
 """The variable in which DVC tells the stages of an experiment its commit."""
 NAMED = 10
 """Most edited files that a message names."""
+_APPLIED = "refs/exps/exec/EXEC_APPLY"
+"""The experiment that `dvc exp apply` last put into the workspace."""
 
 
 def require_stored(read: Iterable[Path]) -> None:
     """Refuse to read files under `dvc add`, unless they are stored as their .dvc file names them.
 
-    An experiment is also refused if it would record labels that are older than its commit's.
+    Also refused are labels that may be older than the commit's, and those that no commit has.
 
     Args:
         read: the files and folders that the run reads. Missing ones have nothing to lose.
@@ -142,28 +144,36 @@ def _require_newest(added: Added) -> None:
     """Look at a .dvc file that is not its commit's. `dvc exp run` writes one without a question.
 
     Raises:
-        UserError: in an experiment, it names a version that lacks the commit's changes.
+        UserError: it may lack the commit's changes, or `dvc exp apply` would lose its version.
     """
     rev = os.environ.get(BASELINE, "HEAD")
     named, digest = added.stored(added.digest), added.committed(rev)
     if digest and not named.distance(committed := added.stored(digest)):
         return
     if digest:
-        earlier = [added.stored(one) for one in added.history(rev) if one != digest]
+        earlier = [x for x in map(added.stored, added.history(rev)) if x.distance(committed)]
         base = min(earlier, key=named.distance, default=committed)
-        if not added.is_cached(committed) or named.distance(base) < named.distance(committed):
+        # Equally near to both: a mask that the commit changed was edited, before or after that.
+        is_behind = earlier and named.distance(base) <= named.distance(committed)
+        if is_behind or not added.is_cached(committed):
             edits = _edits(named, base) if named.distance(base) else []
             fault = UserError(
-                f"{added.path} lacks changes that its committed {added.file.name} names",
-                f"{_way_to_pull(added, edits, named.digest)}. To undo those changes, "
+                f"{added.path} may lack changes that its committed {added.file.name} names",
+                f"{_way_to_pull(added, edits, named.digest)}. If it lacks none, or to undo them, "
                 f"{'' if _names(added, named.digest) else '`dvc add` it and '}commit {added.file}",
             )
-            if BASELINE in os.environ:
+            if BASELINE in os.environ or added.committed(_APPLIED) != named.digest:
                 raise fault
             print(f"note: {fault}")
-            return
-    if not _in_project():
-        print(f"note: commit {added.file}, or `dvc exp apply` may replace it and take your edits")
+    if BASELINE not in os.environ:  # an experiment records the file itself
+        kept = {digest, *map(added.committed, added.experiments)} - {None}
+        if kept and named.digest not in kept:
+            file = _quoted(added.file)
+            raise UserError(
+                f"no commit has this version of {added.path}, so `dvc exp apply` would replace it "
+                "and take your edits",
+                f"Run `git add {file} && git commit -m Labels {file}`",
+            )
 
 
 def _way_to_pull(added: Added, edits: list[str], instead_of: str | None = None) -> str:

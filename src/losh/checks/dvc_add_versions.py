@@ -15,7 +15,7 @@ from ruamel.yaml import YAMLError
 from losh.core.configuration import parse_yaml
 
 UNREAD = re.compile(r"(^|/)(\.|__pycache__/|(thumbs\.db|desktop\.ini)$)", re.IGNORECASE)
-"""Hidden files, and those of Windows' Explorer. An earlier project's .dvcignore lacks them."""
+"""Hidden files, and those of Windows' Explorer."""
 
 
 @dataclass
@@ -121,9 +121,16 @@ class Added:
     @cached_property
     def branches(self) -> list[str]:
         """With tags. Experiments and stashes are left out: they may hold uncommitted edits."""
-        kinds = (b"refs/heads/", b"refs/remotes/", b"refs/tags/")
-        refs = self._git.refs.allkeys() if self._git else []
-        return [os.fsdecode(ref) for ref in refs if ref.startswith(kinds)]
+        return self._refs(r"refs/(heads|remotes|tags)/.+")
+
+    @cached_property
+    def experiments(self) -> list[str]:
+        """The finished ones, without DVC's stashes."""
+        return self._refs(r"refs/exps/\w\w/.+")
+
+    def _refs(self, pattern: str) -> list[str]:
+        refs = map(os.fsdecode, self._git.refs.allkeys() if self._git else [])
+        return [ref for ref in refs if re.fullmatch(pattern, ref)]
 
     @cached_property
     def _git(self) -> Any:
