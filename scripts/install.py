@@ -17,6 +17,9 @@ _UV_FAILED = _VENV / ".without-uv"
 """Later calls do not wait for uv again. `make install` removes it when it starts."""
 _UNFINISHED = _VENV / ".installing"
 """It is there from the start of an attempt until one succeeds."""
+_CACHE = _VENV / ".downloads"
+"""uv's cache, until an attempt succeeds. uv links files to its cache, so with a shared one an edit
+of a library would reach other environments."""
 _VARIABLES = {
     "index-url": ["UV_DEFAULT_INDEX"],
     "extra-index-url": ["UV_INDEX"],
@@ -50,19 +53,13 @@ def _uv_settings(pip: dict[str, str]) -> tuple[list[str], dict[str, str]]:
     options = ["--no-config", "--system-certs", "--index-strategy", "unsafe-best-match"]
     if pip.get("no-index", "").lower() in ("1", "true", "yes", "on"):
         options.append("--no-index")
-    if "no-cache-dir" in pip or not _cache_shares_the_disk():
-        options.append("--no-cache")
+    if os.environ.get("UV_CACHE_DIR"):
+        options += ["--link-mode", "copy"]
+    else:
+        options += ["--link-mode", "hardlink", "--cache-dir", str(_CACHE)]
     if sys.dont_write_bytecode:  # or every stage would compile its libraries again
         options.append("--compile-bytecode")
     return options, variables
-
-
-def _cache_shares_the_disk() -> bool:
-    """Whether uv can link from its cache. Else gigabytes of copies would fill a small home."""
-    named = os.environ.get("UV_CACHE_DIR") or os.environ.get("XDG_CACHE_HOME") or "~/.cache"
-    cache = Path(os.path.expanduser(named)).absolute()
-    nearest = next(path for path in (cache, *cache.parents) if os.path.exists(path))
-    return os.access(nearest, os.W_OK) and nearest.stat().st_dev == _VENV.stat().st_dev
 
 
 def _install_by_uv(arguments: list[str]) -> None:
@@ -102,6 +99,7 @@ def main(arguments: list[str]) -> int:
     """Install into this Python's environment; return the exit code."""
     os.environ["TMPDIR"] = str(_VENV)  # both keep gigabytes there, and /tmp is often small
     if not (code := _install(arguments)):
+        shutil.rmtree(_CACHE, ignore_errors=True)
         _UNFINISHED.unlink()
     return code
 

@@ -4,6 +4,7 @@ import os
 import runpy
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from fixtures.repository import ROOT
@@ -76,3 +77,17 @@ def test_what_an_unfinished_attempt_left_half_is_installed_again(install, tmp_pa
     (site / "whole.py").unlink()  # after a success, that is the user's doing
     install()
     assert [path.stem for path in site.glob("*.dist-info")] == ["whole"]
+
+
+def test_no_file_is_linked_to_a_cache_that_other_environments_use(install, tmp_path, monkeypatch):
+    def option(command, name):
+        return command[command.index(name) + 1]
+
+    [(command, _)] = install()[1]
+    cache = Path(option(command, "--cache-dir"))
+    assert cache.parent == tmp_path
+    monkeypatch.setenv("UV_CACHE_DIR", str(tmp_path / "shared"))
+    [(command, _)] = install()[1]
+    assert option(command, "--link-mode") == "copy" and "--cache-dir" not in command
+    cache.mkdir()
+    assert install(failing="uv")[0] == 0 and not cache.exists()
