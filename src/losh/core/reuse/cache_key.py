@@ -4,10 +4,11 @@ Work is reused if these are unchanged:
 
 1. the command, params and deps that dvc.yaml lists for the stage, by the rule of this package;
 2. the code that it imports or whose sections it lists (`code`), without comments and messages;
-3. any other file or folder of the project that it was seen to read (`loaded_files`).
+3. any other file or folder of the project that it was seen to read (`loaded_files`);
+4. the versions of its `libraries`.
 
-DVC sees the last two through data/code/STAGE.json. A stage adds its data to the key itself, video
-by video, so that one corrected mask does not redo the other videos.
+DVC sees the last three through data/code/STAGE.json. A stage adds its data to the key itself,
+video by video, so that one corrected mask does not redo the other videos.
 """
 
 import os
@@ -44,6 +45,7 @@ from losh.core.reuse.dvc_files import (
     written_entry,
 )
 from losh.core.reuse.exemptions import new_readers
+from losh.core.reuse.libraries import libraries_of
 from losh.core.reuse.loaded_files import MISSING, NO_INPUT, read_record
 from losh.core.runtime import layout
 from losh.core.runtime.files import read_json, resolve_in_repo, write_json
@@ -147,9 +149,8 @@ def cache_key(
         files = {name: one for name, one in files.items() if name not in unused or held(name, deps)}
     keys = (key for key in entry.params if key not in _PER_ITEM.get(stage, ()))
     params = {key: value for key in keys if (value := value_at(values, key)) is not ABSENT}
-    libraries = () if stage in ("extract_frames", "compute_flow") else LIBRARIES
     readers = new_readers(stage, code.modules(files))
-    return CacheKey(files, params | entry.others, library_versions(*libraries), readers)
+    return CacheKey(files, params | entry.others, code.libraries(files), readers)
 
 
 def _read_keys(stage: str, keys: Iterable[str]) -> list[str]:
@@ -225,10 +226,20 @@ class StageCode:
         read = {name: now for name, _, now in self._recorded() if name in unlisted}
         return read | self._listed(self.code_deps()) | self._imported() | self.reporting()
 
+    def libraries(self, names: Iterable[str]) -> dict[str, str]:
+        """Return the versions of the libraries that count for the stage with these files."""
+        modules = (self.path_of(name) for name in names if name.endswith(".py"))
+        return library_versions(*libraries_of(self.stage, filter(Path.is_file, modules), LIBRARIES))
+
     def digest_for_dvc(self) -> dict[str, Any]:
-        """Return what data/code/STAGE.json is to hold; for evaluate also without the scoring."""
+        """Return what data/code/STAGE.json is to hold: `for_dvc`, and the libraries' versions.
+
+        That of evaluate also has the digest of its code without the scoring.
+        """
         files = self.for_dvc()
-        content: dict[str, Any] = {"code": fingerprint(files)}
+        # A build, such as +cpu, differs no more than a processor does.
+        versions = {name: one.partition("+")[0] for name, one in self.libraries(files).items()}
+        content: dict[str, Any] = {"code": fingerprint(files), "libraries": versions}
         if self.stage == "evaluate":
             scoring = self.package_code_beyond(prediction_code(self._bases))
             content["masks"] = fingerprint({n: x for n, x in files.items() if n not in scoring})
@@ -239,7 +250,7 @@ class StageCode:
         return self.digests(f"{SOURCE}/{one}" for one in self.imports.in_package() - {*used}).keys()
 
     def write_digest(self, folder: Path = Path(CODE_DIGESTS), must_run: bool = False) -> None:
-        """Write the dep by which DVC sees a change of `for_dvc`.
+        """Write the dep by which DVC sees a change of `digest_for_dvc`.
 
         Args:
             must_run: write one that no run has had. The stage writes the true one at its end.
