@@ -101,3 +101,11 @@ def test_only_the_jobs_start_over(monkeypatch):
     Path("sbatch").write_text('#!/bin/bash\necho "$LOSH_REUSE" >> calls; echo 1')
     submit.submit(SMALL)
     assert seen["repro"] is None and calls() == ["0"] * 4
+
+
+def test_a_job_begins_on_no_old_data_but_goes_on_with_them(monkeypatch):
+    monkeypatch.setattr("losh.core.reuse.skipped_check.outdated_before", lambda _: ["parse_text@a"])
+    with one_line_error("parse_text@a", "dvc repro train"):
+        submit.check_job(1, "train")
+    monkeypatch.setenv("SLURM_RESTART_COUNT", "1")
+    submit.check_job(1, "train")

@@ -7,7 +7,7 @@ import os
 import shutil
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -37,13 +37,13 @@ from losh.core.params import MovingShapesParams, Params
 from losh.core.params.no_effect import unread_keys, unread_notes
 from losh.core.params.risks import risk_notes
 from losh.core.recipes import shipped_values
-from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, library_versions
+from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode
 from losh.core.reuse.cache_users import note_checkout, note_experiment, require_writable_cache
-from losh.core.reuse.dvc_files import missing_params, project_params
+from losh.core.reuse.dvc_files import cached_file, locked_stages, missing_params, project_params
 from losh.core.reuse.outdated import outdated_makers
 from losh.core.reuse.run_cache import enter_equal_runs
 from losh.core.reuse.watching import NAMED_FILES, OUTPUTS
-from losh.core.runtime.files import project_folder, read_json, write_json
+from losh.core.runtime.files import is_file, project_folder, read_json, write_json
 from losh.core.runtime.git import require_tracked
 from losh.core.runtime.hashes import fingerprint
 from losh.core.runtime.hub import PREFIX, fetch_model, model_identity
@@ -93,7 +93,9 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         }
         if stage in models:
             content["models"] = models[stage]
-        if f"{CODE_DIGESTS}/{stage}.json" not in codes[stage].entry.deps:  # an earlier dvc.yaml
+        if (
+            f"{CODE_DIGESTS}/{stage}.json" not in codes[stage].entry.deps
+        ):  # a stored project may lack it
             content["code"] = fingerprint(codes[stage].for_dvc())
         if stage == "compute_flow":
             content["datasets"] = params.flow_datasets
@@ -103,9 +105,10 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         if params.trial:  # each trial runs all stages, to time them here and now
             content["trial"] = time.time_ns()
         write_json(out / f"{stage}.json", content)
-    watch_sources(params, out)
     for code in codes.values():
         code.write_digest(out.with_name("code"))
+    _note_other_libraries(codes)
+    watch_sources(params, out)  # after the digests, by which it asks DVC what will run
     watched = files_by_stage(params, named) | {"datasets": list(_dataset_folders(params))}
     require_stored([*dict.fromkeys(path for paths in watched.values() for path in paths)])
     write_json(
@@ -118,7 +121,6 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
             code.write_digest(out.with_name("code"), must_run=True)
     check_disk(params, out.parent)
     enter_equal_runs(codes.values())
-    _note_other_torch()
     note_checkout()
     note_experiment()
 
@@ -175,15 +177,25 @@ def _own_changes(changed: set[str]) -> set[str]:
     return changed & min((changed, *others), key=len)
 
 
-def _note_other_torch(summary: Path = Path("metrics/train.json")) -> None:
-    """Say if the recorded training ran on another version of torch, which DVC does not watch."""
-    now = library_versions("torch").get("torch")
-    with suppress(UserError):  # nothing is trained yet
-        if (then := read_json(summary, "dvc repro").get("torch", now)) != now:
-            print(
-                f"note: the last training ran on torch {then}, and this is {now}. DVC reruns no "
-                "stage for that; `dvc repro -f` does"
+def _note_other_libraries(codes: dict[str, StageCode]) -> None:
+    """Name the stages that run again for a library's version, which `dvc status` does not show."""
+    changes, stages = set[str](), []
+    for name, run in locked_stages().items():
+        digest = f"{CODE_DIGESTS}/{(stage := name.partition('@')[0])}.json"
+        md5 = next((dep.get("md5") for dep in run.get("deps", ()) if dep["path"] == digest), None)
+        if stage in codes and md5 and is_file(cached_file(md5)):
+            then, now = (
+                read_json(file, "dvc repro check").get("libraries", {})
+                for file in (cached_file(md5), Path(digest))
             )
+            others = [x for x in then if now.get(x, then[x]) != then[x]]
+            changes.update(f"{x} {then[x]} is now {now[x]}" for x in others)
+            stages += [name] * bool(others)
+    if stages:
+        print(
+            f"note: {', '.join(sorted(changes))}, so stages run again. To keep their results, stop "
+            f"now and run `dvc checkout && dvc commit -f {' '.join(stages)}`"
+        )
 
 
 def _require_tracked_code(stages: Iterable[StageCode]) -> None:

@@ -16,7 +16,9 @@ from pathlib import Path
 
 from losh.core.configuration import load_params
 from losh.core.params import Params
+from losh.core.reuse.skipped_check import require_earlier_stages
 from losh.core.runtime.layout import SCRATCH
+from losh.core.runtime.machine import is_restarted
 from losh.errors import UserError, friendly
 from losh.experiments.runs import dvc
 
@@ -66,7 +68,7 @@ def submit(options: list[str]) -> None:
 
 
 def check_job(processes: int, stage: str, dataset: str = "") -> None:
-    """Refuse a job that would fail in every process, or score a model of other parameters.
+    """Refuse a job that would fail in every process, or record a result of outdated inputs.
 
     Raises:
         UserError: names the cause.
@@ -88,6 +90,8 @@ def check_job(processes: int, stage: str, dataset: str = "") -> None:
             "data/model is not the model of the current parameters, code and data",
             "Run `losh submit`, which evaluates after training",
         )
+    if not is_restarted():  # a job that is queued again goes on with the data that it began with
+        require_earlier_stages(f"{stage}@{dataset}" if dataset else stage)
 
 
 def _require_a_clip_each(params: Params, processes: int) -> None:

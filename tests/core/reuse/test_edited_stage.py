@@ -10,6 +10,7 @@ import yaml
 from fixtures.repository import WHOLE_PARAMS
 from fixtures.tiny_training import ROOT, shipped
 
+from losh.core.reuse import loaded_files, watching
 from losh.core.runtime.timing import read_records
 from losh.core.stage import entry
 
@@ -76,3 +77,30 @@ def test_an_edit_of_the_drawing_runs_the_stage_again_without_training(run, monke
     run("train.py", curves, "dpi = 300")
     _, command, environment = again.call_args.args
     assert command[1:] == ["train.py"] and environment["LOSH_REUSE"] == "1"
+
+
+def test_a_library_that_is_upgraded_meanwhile_fails_the_stage(run, monkeypatch, capsys):
+    monkeypatch.setattr(sys, "argv", ["train.py"])
+    with pytest.raises(SystemExit, match="1"), entry.running_stage():
+        monkeypatch.setattr("importlib.metadata.version", lambda name: "99")
+    assert "numpy" in capsys.readouterr().err
+
+
+def test_a_file_that_is_listed_for_each_dataset_is_no_old_data_for_another(run, monkeypatch):
+    values = shipped()
+    values["datasets"]["other"] = values["datasets"]["moving_shapes"]
+    Path("params.yaml").write_text(yaml.safe_dump(values))
+    (table := Path("data/tables/other.txt")).parent.mkdir(parents=True)
+    table.write_text("1")
+    loaded_files.listen()
+    monkeypatch.setattr(sys, "argv", ["parse_text.py", "other"])
+    with entry.running_stage():
+        table.read_text()
+    loaded_files.listen()
+    monkeypatch.setattr(watching, "outdated_makers", lambda files: ["table@other"] * bool(files))
+    with pytest.raises(SystemExit, match="1"):
+        run("parse_text.py moving_shapes", "out.txt", "")
+    graph = yaml.safe_load(Path("dvc.yaml").read_text())
+    graph["stages"]["parse_text"]["do"]["deps"].append("data/tables/${key}.txt")
+    Path("dvc.yaml").write_text(yaml.safe_dump(graph))
+    run("parse_text.py moving_shapes", "out.txt", "")

@@ -1,15 +1,12 @@
 """A parameter spares work only by its exact name, and only while no new code reads it."""
 
-import json
 import shutil
-from importlib import metadata
 from pathlib import Path
 
 import pytest
 from fixtures.launched_training import stopped_at
 from fixtures.tiny_training import ROOT, shipped, tiny_params
 
-from losh.checks.check import check_inputs
 from losh.core.configuration import base_names
 from losh.core.reuse.cache_key import cache_key
 from losh.core.reuse.code import TOOL
@@ -89,12 +86,3 @@ def test_no_training_is_continued_under_a_key_that_new_code_reads(add_code, tiny
         for state in Path("scratch/train").glob("*/state.pt"):
             if not state.with_name("last.safetensors").exists():
                 state.unlink()
-
-
-def test_check_notes_another_version_of_torch(tmp_path, monkeypatch, capsys):
-    monkeypatch.chdir(tmp_path)
-    Path("metrics").mkdir()
-    for version, is_noted in ((metadata.version("torch"), False), ("1.0", True)):
-        Path("metrics/train.json").write_text(json.dumps({"torch": version}))
-        check_inputs(tiny_params())
-        assert (f"torch {version}" in capsys.readouterr().out) == is_noted

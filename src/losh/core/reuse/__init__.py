@@ -21,4 +21,5 @@ Behind them, `code` follows imports, `ast_digest` digests a module without its c
 `loaded_files` sees what else is opened, and `exemptions` guards the few keys that may change.
 `digests` hashes data files, and `added_files` those that no index covers. `dvc_files`, `run_cache`
 and `cache_users` read and write DVC's files, and `outdated` asks DVC which stages have yet to run.
+`libraries` names those whose versions count, and `skipped_check` serves `dvc repro -s`.
 """

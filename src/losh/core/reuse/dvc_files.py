@@ -181,6 +181,13 @@ def write_to_cache(path: Path, content: bytes) -> None:
     whole.replace(path)
 
 
+def store_in_cache(file: Path) -> None:
+    """Store an output that was changed behind DVC: `dvc checkout` replaces only stored ones."""
+    with suppress(OSError):  # a cache that we may only read
+        if not (cached := cached_file(md5_of(file))).exists():
+            write_to_cache(cached, file.read_bytes())
+
+
 @cache
 def _cache_of(folder: Path) -> Path:
     from dvc.config import Config, ConfigError

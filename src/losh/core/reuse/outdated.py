@@ -10,7 +10,6 @@ from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, held
 from losh.core.reuse.dvc_files import STAGES, locked_outs, locked_stages, project_params
 from losh.core.reuse.loaded_files import forgetting
 from losh.core.runtime.files import read_json
-from losh.core.runtime.hashes import fingerprint
 from losh.core.stage.recovery_hints import PERSISTENT
 
 
@@ -35,7 +34,9 @@ def first_to_run(names: Collection[str], ignored: Collection[str]) -> str | None
     with Repo() as repo:
         for stage in (one for one in repo.index.stages if one.addressing in names):
             deps = [dep for dep in stage.deps if dep.def_path not in ignored]
-            if not stage.frozen and _differs(stage, [*deps, *stage.outs]):
+            # An output counts as changed too where DVC's cache lacks it.
+            states = (one.status() for one in [*deps, *stage.outs])
+            if not stage.frozen and (stage.changed_stage() or any(states)):
                 return stage.addressing
     return None
 
@@ -49,8 +50,10 @@ def _outdated(names: Collection[str], but: str = "") -> list[str]:
         graph = repo.index.graph  # its edges lead to the earlier stages
         stages = [stage for stage in graph if stage.addressing in names]
         for stage in stages:
-            stages += [one for one in graph[stage] if one not in stages]
+            stages += [one for one in graph[stage] if one not in stages and not stage.frozen]
         asked = (one for one in reversed(stages) if one.addressing not in (but, *PERSISTENT))
+        # An always changed stage of the deps has run as recently as it can.
+        asked = (one for one in asked if not (but and one.always_changed))
         return [one.addressing for one in asked if _has_changed(one)]
     return []
 
@@ -63,14 +66,11 @@ def _has_changed(stage: Any) -> bool:
     digest = f"{CODE_DIGESTS}/{name}.json"
     if name in STAGES and Path(digest).is_file():
         code = StageCode.as_checked(name, project_params())
-        if read_json(Path(digest), "dvc repro check").get("code") != fingerprint(code.for_dvc()):
+        if read_json(Path(digest), "dvc repro check") != code.digest_for_dvc():
             return True
         watched = [one for one in watched if str(one) not in code.code_deps()]
     if "SLURM_JOB_ID" in os.environ:  # DVC would hash all frames again on each node
         watched = [one for one in watched if str(one) == digest or not held(str(one), ["data"])]
-    return stage.always_changed or _differs(stage, watched)
-
-
-def _differs(stage: Any, watched: list[Any]) -> bool:
-    # An output counts as changed too where DVC's cache lacks it.
-    return stage.changed_stage() or any(one.status() for one in watched)
+    # What a clone has not pulled is not old.
+    states = (state for one in watched for state in one.workspace_status().values())
+    return stage.always_changed or stage.changed_stage() or any(x != "deleted" for x in states)

@@ -1,4 +1,4 @@
-"""Watch a running stage: record what it reads, and refuse its result after an edit meanwhile."""
+"""Watch a running stage: record what it reads, and refuse a result that DVC must not record."""
 
 import contextlib
 import os
@@ -15,20 +15,26 @@ from losh.core.dotted import as_edit, edits, value_at
 from losh.core.params.start import Start
 from losh.core.reuse import loaded_files
 from losh.core.reuse.added_files import INDEXED
-from losh.core.reuse.cache_key import CODE_DIGESTS, CacheKey, StageCode, cache_key, changed_files
+from losh.core.reuse.cache_key import (
+    CODE_DIGESTS,
+    CacheKey,
+    StageCode,
+    cache_key,
+    changed_files,
+    held,
+)
 from losh.core.reuse.cache_users import note_experiment
 from losh.core.reuse.code import NOT_DIGESTED, OF_A_BASE
 from losh.core.reuse.dvc_files import (
     STAGES,
     StageEntry,
-    cached_file,
-    md5_of,
     resolved_entry,
     stage_definitions,
-    write_to_cache,
+    store_in_cache,
     written_entry,
 )
 from losh.core.reuse.outdated import outdated_before, outdated_makers
+from losh.core.reuse.skipped_check import note_check, require_current_inputs
 from losh.core.runtime.files import project_folder, read_json
 from losh.core.runtime.git import require_tracked
 from losh.core.runtime.layout import PARAMS, SCRATCH, SOURCE
@@ -68,15 +74,24 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
         values: of params.yaml, as the stage has read them.
 
     Raises:
-        UserError: they or a file were edited meanwhile, or an experiment would lose a file.
+        UserError: they, a file or a library changed meanwhile, the stage reads an outdated output
+            of another, or an experiment would lose a file.
     """
     stage, dataset = Path(sys.argv[0]).stem, "".join(sys.argv[1:2])
-    if stage == "check" or stage not in stage_definitions():
+    if stage not in stage_definitions():
         yield
+        return
+    outs = written_entry(stage, "", dataset).outs
+    if stage == "check":
+        yield
+        note_check(outs)
         return
     note_experiment()
     is_main, own = os.environ.get("RANK", "0") == "0", f"{stage}@{dataset}" if dataset else stage
-    if is_main and "DVC_STAGE" not in os.environ and (earlier := outdated_before(own)):
+    if is_main and "DVC_STAGE" in os.environ:
+        if stage != "download":  # it is the first, and looks at its files itself
+            require_current_inputs(own, outs)
+    elif is_main and (earlier := outdated_before(own)):  # by hand, so DVC records nothing
         print(
             f"warning: {own} may read old data, since earlier stages are out of date: "
             f"{', '.join(earlier)}. `dvc repro {own}` runs them first",
@@ -86,6 +101,9 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
     before, reporting = _inputs_of(code, dataset, values), code.reporting()
     with unrecorded():
         entry = resolved_entry(stage, code.base, dataset)
+    listed = [*entry.deps, *_own_deps_of_datasets(code, values)]
+    if is_main:  # an earlier run has shown what it reads
+        _require_made(own, code.unlisted(listed))
     with recording_reads(code, entry, values):
         yield
     _require_unedited(stage, before, _inputs_of(code, dataset, read_yaml(PARAMS)))
@@ -93,22 +111,42 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
         _draw_again(stage, environment)
     if not is_main:
         return
-    if unlisted := code.unlisted(entry.deps):
-        folders = {Path(name) for name in unlisted if name.endswith("/")}
-        outer = [name for name in unlisted if folders.isdisjoint(Path(name).parents)]
+    if unlisted := code.unlisted(listed):
+        _require_made(own, unlisted)
+        outer = _outermost(unlisted)
         print(
             f"note: {stage} read {len(outer)} file(s) or folder(s) that DVC cannot see in other "
-            "clones. Add to its deps in dvc.yaml: "
-            + ", ".join(f"`- {name.rstrip('/')}`" for name in outer[:10])
+            f"clones. Add to its deps in dvc.yaml: {_as_deps(outer)}"
         )
-        if late := [name for name in outdated_makers(unlisted) if name != own]:
-            print(
-                f"warning: {stage} read old data, since DVC does not know to run {', '.join(late)} "
-                "before it. Add those deps, and run `dvc repro` again"
-            )
         require_tracked(unlisted)
     if (digest := f"{CODE_DIGESTS}/{stage}.json") in entry.deps:
-        _update_digest(code, Path(digest))
+        code.write_digest()  # with the files that it was seen to read
+        store_in_cache(Path(digest))
+
+
+def _own_deps_of_datasets(code: StageCode, values: dict[str, Any]) -> list[str]:
+    """Return the user's deps for all datasets, which share one record of what the stage read."""
+    entries = (written_entry(code.stage, code.base, name) for name in values["datasets"])
+    ours = [f"data/{name}" for name in OUTPUTS]
+    return [dep for entry in entries for dep in entry.deps if not held(dep, ours)]
+
+
+def _require_made(stage: str, unlisted: list[str]) -> None:
+    """Refuse files that a stage reads beyond its deps, if the stages that make them must run."""
+    if late := [name for name in outdated_makers(unlisted) if name != stage]:
+        raise UserError(
+            f"{stage} reads old data, since DVC does not know to run {', '.join(late)} before it",
+            f"Add to its deps in dvc.yaml: {_as_deps(_outermost(unlisted))}",
+        )
+
+
+def _outermost(names: list[str]) -> list[str]:
+    folders = {Path(name) for name in names if name.endswith("/")}
+    return [name for name in names if folders.isdisjoint(Path(name).parents)]
+
+
+def _as_deps(names: list[str]) -> str:
+    return ", ".join(f"`- {name.rstrip('/')}`" for name in names[:10])
 
 
 def recording_reads(
@@ -127,19 +165,10 @@ def recording_reads(
     return loaded_files.recording(code.record, projects, known)
 
 
-def _update_digest(code: StageCode, path: Path) -> None:
-    """Write the digest of the code that ran: `dvc repro -s` runs without the stage check."""
-    checked = path.is_file() and path.read_bytes()
-    code.write_digest()
-    if (content := path.read_bytes()) != checked:
-        with contextlib.suppress(OSError):  # `dvc checkout` replaces only what the cache holds
-            write_to_cache(cached_file(md5_of(content)), content)
-
-
 def _no_inputs(stage: str, values: dict[str, Any]) -> list[str]:
     """Return the files and folders that are watched in another way, or decide no result.
 
-    A digest must cover all of each, or docs/design.md must name it as not noticed:
+    A digest must cover all of each, or docs/reference/reuse.md must name it:
     tests/core/reuse/test_left_out.py tries each.
     """
     named = read_json(NAMED_FILES, "dvc repro check") if NAMED_FILES.is_file() else {}
@@ -171,6 +200,7 @@ def _inputs_of(code: StageCode, dataset: str, values: dict[str, Any]) -> CacheKe
 
 def _require_unedited(stage: str, before: CacheKey, now: CacheKey) -> None:
     edited = [as_edit(key, old) for key, old, _ in edits("", before.params, now.params)]
+    edited += [name for name, one in before.libraries.items() if now.libraries.get(name) != one]
     advice = (
         "Undo that and run it again to take the finished work from scratch/, or run it again with "
         "the change"
