@@ -133,7 +133,10 @@ def test_separate_pieces_from_a_fixed_camera_are_no_sure_copies(video, length):
 def folder_of(root, videos, *rows):
     """Write folders of frames, each with one mask; without rows, a class.txt."""
     for name, frames in videos.items():
-        for kind, pictures in (("videos", frames), ("masks", [np.ones((120, 160), np.uint8)])):
+        for kind, pictures in (
+            ("videos", frames),
+            ("masks", [np.ones(frames[0].shape[:2], np.uint8)]),
+        ):
             (root / kind / name).mkdir(parents=True)
             for t, picture in enumerate(pictures):
                 Image.fromarray(picture).save(root / kind / name / f"{t}.png", compress_level=0)
@@ -150,6 +153,24 @@ def test_an_equal_still_is_a_fault_and_a_similar_one_a_note(tmp_path):
     fault, note, _ = folder_of(tmp_path, stills, *rows).lines()
     assert fault.startswith("videos/a: (train) shows the same footage as videos/b (test)")
     assert note.startswith("note: videos/a: (train) may show the same footage as videos/c (test)")
+
+
+TURNS = {
+    "mirrored": lambda frames: frames[:, :, ::-1],
+    "upside down": lambda frames: frames[:, ::-1],
+    "turned": lambda frames: np.rot90(frames, axes=(1, 2)),
+}
+
+
+@pytest.mark.parametrize("turn", TURNS.values(), ids=TURNS)
+def test_a_mirrored_or_turned_copy_is_a_fault(turn, tmp_path):
+    clip, still = walk(30, 12), np.roll(ROOM, 50, 1)[None]
+    videos = {"a": clip, "b": compressed(turn(clip[3:])), "c": turn(walk(70, 12))}
+    videos |= {"d": still, "e": turn(still)}
+    rows = (f"{name},a room,{'train' if name in 'ad' else 'test'}" for name in videos)
+    one, other, _ = folder_of(tmp_path, videos, *rows).lines()
+    assert one.startswith("videos/a: (train) shows the same footage as videos/b (test)")
+    assert other.startswith("videos/d: (train) shows the same footage as videos/e (test)")
 
 
 def test_copies_go_on_one_side_of_a_drawn_split(tmp_path):
@@ -182,7 +203,7 @@ def test_many_videos_are_compared_with_few_and_their_copies_are_found(is_one_cam
             frames[t, y : y + 20, x : x + 20] = 255
         videos[f"v{n}"] = small(frames)
         if n % 40 == 0:
-            videos[f"copy{n}"] = small(compressed(frames[1:5]))
+            videos[f"copy{n}"] = small(compressed(frames[1:5, :, :: -1 if n % 80 else 1]))
     splits = {name: "test" if name[0] == "c" or int(name[1:]) % 2 else "train" for name in videos}
     compared, nearest = [], search._nearest
     monkeypatch.setattr(search, "_nearest", lambda a, b: compared.append(len(a)) or nearest(a, b))

@@ -21,7 +21,7 @@ from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
 from losh.data.datasets.folder import MASKS
 from losh.data.download.folder_media import Fault, Inspected, inspect, label_files
-from losh.data.download.split_leaks import SIDE, thumbnail
+from losh.data.download.split_leaks import SIDE, TURNS, thumbnail, turned
 
 
 class Scanned(NamedTuple):
@@ -32,7 +32,7 @@ class Scanned(NamedTuple):
     thumbnails: np.ndarray
     """uint8 [T, cells]; see `split_leaks.thumbnail`."""
     digest: str
-    """Of the decoded frames, whatever file holds them; empty if all are of one plain colour."""
+    """Of the decoded frames, in whatever file and turn; empty if all are of one plain colour."""
     video_notes: list[str]
     picture_notes: list[str]
 
@@ -83,23 +83,32 @@ def _scan_all(
 
 def _scan(root: Path, video: tuple[str, str]) -> Scanned:
     small: list[np.ndarray] = []
-    checksums: list[tuple[tuple[int, ...], int]] = []
+    digest, turn = hashlib.sha256(), 0
 
     def look(frame: np.ndarray) -> None:
+        nonlocal turn
+        if not small:  # a mirrored or turned copy chooses the turn that gives the same frames
+            turn = min(TURNS, key=lambda one: _sample(turned(frame, one)))
         small.append(thumbnail(frame))
+        digest.update(_sample(frame := turned(frame, turn)))
         if len(small).bit_count() == 1:  # all frames would take a fifth of the time to decode them
-            checksums.append((frame.shape, zlib.crc32(np.ascontiguousarray(frame).data)))
+            digest.update(str((frame.shape, zlib.crc32(np.ascontiguousarray(frame).data))).encode())
 
     inspected, faults = inspect(root, video, look)
     thumbnails = np.array(small)
     if faults:
         return Scanned(inspected, faults, thumbnails, "", [], [])
     is_plain = (thumbnails.reshape(-1, 3) == thumbnails[0, :3]).all()
-    digest = hashlib.sha256(str(checksums).encode() + thumbnails.tobytes()).hexdigest()
+    name = "" if is_plain else digest.hexdigest()
     media = root / inspected.media
     of_video = [] if inspected.frames or is_raw(media) else video_notes(media)
     of_picture = picture_notes(media.joinpath(*inspected.frames[:1]))
-    return Scanned(inspected, [], thumbnails, "" if is_plain else digest, of_video, of_picture)
+    return Scanned(inspected, [], thumbnails, name, of_video, of_picture)
+
+
+def _sample(frame: np.ndarray) -> bytes:
+    """Return a grid of about 64 by 64 pixels."""
+    return frame[:: -(-frame.shape[0] // 64), :: -(-frame.shape[1] // 64)].tobytes()
 
 
 def _save(scanned: Scanned, item: Path) -> None:

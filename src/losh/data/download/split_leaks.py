@@ -1,7 +1,7 @@
 """Find footage that is in two splits: a copy, also re-encoded, resized, brightened or cut.
 
-Some frames of each video are looked for among all frames of the other splits, as thumbnails. A
-copy that was cropped, mirrored or recoloured is not found.
+Some frames of each video are looked for among all frames of the other splits, as thumbnails, in
+each way to mirror and turn them. A copy that was cropped or recoloured is not found.
 """
 
 from collections import defaultdict
@@ -33,6 +33,8 @@ _OFF_IF_WHOLE, _OFF_IF_PART = 1 / 4, 1 / 6
 
 JHMDB's clips of one athlete who repeats a swing were off by 0.18 or more.
 """
+TURNS = range(8)
+"""The ways to mirror a picture and to turn it by right angles; 0 leaves it as it is."""
 Pair = tuple[str, str]
 
 
@@ -41,6 +43,16 @@ def thumbnail(frame: np.ndarray) -> np.ndarray:
     small = cv2.resize(frame, (SIDE, SIDE), interpolation=cv2.INTER_AREA)
     small = cv2.cvtColor(small, cv2.COLOR_RGB2YCrCb)
     return (small / (1, 2, 2)).astype(np.uint8).ravel()  # codecs keep colours far less exactly
+
+
+def turned(frames: np.ndarray, turn: int) -> np.ndarray:
+    """Return a view of frames [..., H, W, 3] in one of the `TURNS`."""
+    return np.rot90(frames[..., ::-1, :] if turn % 2 else frames, turn // 2, axes=(-3, -2))
+
+
+def _turns_of(thumbnails: np.ndarray) -> list[np.ndarray]:
+    squares = thumbnails.reshape(-1, SIDE, SIDE, 3)
+    return [turned(squares, turn).reshape(thumbnails.shape) for turn in TURNS]
 
 
 def _levelled(frames: np.ndarray) -> np.ndarray:
@@ -64,15 +76,15 @@ def possible_leaks(thumbnails: Mapping[str, np.ndarray], splits: Mapping[str, st
         return []
     pairs = set()
     thumbnails = {video: _levelled(frames) for video, frames in thumbnails.items()}
-    times = {video: _probe_times(frames) for video, frames in thumbnails.items()}
+    sought = {video: frames[_probe_times(frames)] for video, frames in thumbnails.items()}
     for split in {*splits.values()}:
         own = [video for video in thumbnails if splits[video] == split]
-        others = {v: times[v] for v in thumbnails if splits[v] != split and len(times[v])}
-        for video, likely in _likely(thumbnails, own, others).items():
-            probes = [thumbnails[other][others[other]] for other in likely]
+        others = {v: sought[v] for v in thumbnails if splits[v] != split and len(sought[v])}
+        for video, likely in _likely(thumbnails, own, others):
+            probes = [some for _, some in likely]
             errors = _nearest(np.concatenate(probes), thumbnails[video])[1]
             parts = np.split(errors, np.cumsum([len(some) for some in probes[:-1]], dtype=int))
-            for other, some, part in zip(likely, probes, parts, strict=True):
+            for (other, some), part in zip(likely, parts, strict=True):
                 if part.min() <= ALIKE and _may_be_copy(some, part):
                     pairs.add((min(video, other), max(video, other)))
     return sorted(pairs)
@@ -90,16 +102,18 @@ def _evenly(length: int, count: int) -> np.ndarray:
 
 def _likely(
     thumbnails: Mapping[str, np.ndarray], own: list[str], others: Mapping[str, np.ndarray]
-) -> dict[str, list[str]]:
-    """Return each of `own` videos -> those of `others` to look for in it, if there are any.
+) -> Iterator[tuple[str, list[tuple[str, np.ndarray]]]]:
+    """Yield each of `own` videos with those of `others` to look for in it, and their turned probes.
 
     Many are narrowed down by an approximate search for each probe's nearest frames.
 
     Args:
-        others: video -> the times of its probes.
+        others: video -> its probes.
     """
     if len(others) <= ALL_PAIRS or len(own) <= LIKELY:
-        return {video: [*others] for video in own if others}
+        every = [(other, some) for other in others for some in _turns_of(others[other])]
+        yield from ((video, every) for video in own if every)
+        return
     ends = np.cumsum([len(thumbnails[video]) for video in own])
     points = np.empty((ends[-1], _coarse(thumbnails[own[0]][:1]).size), np.float32)
     for video, part in zip(own, np.split(points, ends[:-1]), strict=True):
@@ -107,14 +121,14 @@ def _likely(
     cv2.setRNGSeed(0)  # the trees are random
     index = cv2.flann.Index(points, {"algorithm": 1, "trees": 4})
     likely = defaultdict(list)
-    for other, times in others.items():
-        found, distances = index.knnSearch(
-            _coarse(thumbnails[other][times]), LIKELY, params={"checks": 128}
-        )
-        nearest_first = found.T[points.shape[1] * ALIKE**2 >= distances.T]
-        for n in islice(dict.fromkeys(np.searchsorted(ends, nearest_first, "right")), LIKELY):
-            likely[own[n]].append(other)
-    return likely
+    for other, probes in others.items():
+        for some in _turns_of(probes):
+            coarse = _coarse(some)
+            found = index.knnSearch(coarse, LIKELY, params={"checks": 128})[0].T
+            nearest_first = found[np.abs(points[found] - coarse).max(axis=2) <= ALIKE]
+            for n in islice(dict.fromkeys(np.searchsorted(ends, nearest_first, "right")), LIKELY):
+                likely[own[n]].append((other, some))
+    yield from likely.items()
 
 
 def _coarse(frames: np.ndarray) -> np.ndarray:
@@ -157,7 +171,7 @@ def _may_be_copy(probes: np.ndarray, errors: np.ndarray) -> bool:
 
 def has_same_motion(one: np.ndarray, other: np.ndarray) -> bool:
     """Whether two videos' thumbnails [T, cells] surely share footage."""
-    return _follows(one, other) or _follows(other, one)
+    return any(_follows(one, copy) or _follows(copy, one) for copy in _turns_of(other))
 
 
 def _follows(video: np.ndarray, other: np.ndarray) -> bool:
@@ -166,6 +180,8 @@ def _follows(video: np.ndarray, other: np.ndarray) -> bool:
     light = video[times, ::3].mean(axis=1)
     frames, other = _levelled(video[times]).astype(np.int16), _levelled(other)
     found, errors = _nearest(frames, other)
+    if errors.min() > ALIKE:
+        return False
     residues = frames - other[found]  # their differences are free of a shift in colour
     share = _OFF_IF_WHOLE if errors.max() <= ALIKE else _OFF_IF_PART
     for gap in (gap for gap in (1, 2, 4, 8, 16) if 2 * gap < len(times)):
