@@ -17,7 +17,7 @@ from report.made_by_hand import Page, make_root, put
 from losh.cli import main
 from losh.evaluate.result_files import write_rows
 from losh.evaluate.setup import ExpressionRow
-from losh.experiments.runs import cached_output
+from losh.experiments.references import cached_output
 
 pytestmark = pytest.mark.integration
 

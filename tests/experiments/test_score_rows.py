@@ -16,12 +16,14 @@ from fixtures.own_folder_fixture import make_squares, square, write_rows
 from fixtures.repository import ROOT
 from fixtures.scored_datasets import masks_as_model
 from fixtures.tiny_training import TINY_SHAPES
+from report.made_by_hand import put
 from safetensors.numpy import save_file
 
 from losh.cli import main
 from losh.core.given_files import files_digest
 from losh.core.media.stores import FrameStore
 from losh.core.reuse import cache_key
+from losh.core.reuse.dvc_files import cached_file, md5_of
 from losh.evaluate.mask_files import MaskFiles
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.experiments.score import datasets
@@ -53,6 +55,29 @@ def run_of(model):
     return commit(repository(Path.cwd()), "A run")
 
 
+def recorded_run_of(model):
+    """The same, with what the stage evaluate leaves in dvc.lock of the code in this folder."""
+    script = (
+        "from losh.core.reuse.cache_key import StageCode;"
+        "from losh.core.reuse.dvc_files import project_params;"
+        "StageCode('evaluate', project_params()).write_digest()"
+    )
+    own = os.environ | {"PYTHONPATH": str(Path("src").absolute())}
+    subprocess.run([sys.executable, "-c", script], env=own, check=True)
+    put(scores := Path("metrics/eval/d.json"), "{}")
+    digest, of_scores, of_model = (
+        {"path": str(x), "md5": md5_of(x.read_bytes())}
+        for x in (Path("data/code/evaluate.json"), scores, model)
+    )
+    put(cached_file(digest["md5"]), Path(digest["path"]).read_text())
+    stages = {
+        "train": {"outs": [of_model | {"path": "data/model"}]},
+        "evaluate@d": {"cmd": "python stages/evaluate.py d", "deps": [digest], "outs": [of_scores]},
+    }
+    Path("dvc.lock").write_text(yaml.safe_dump({"schema": "2.0", "stages": stages}))
+    return run_of(model)
+
+
 def meanwhile(monkeypatch, edit):
     """Call `edit` when the first mask is scored."""
     edits = [edit]
@@ -80,13 +105,16 @@ def test_a_run_predicts_with_its_own_code_or_is_marked(has_step, untrained, pred
     make_squares(FOLDER, *SQUARES)
     project()
     shutil.copytree(ROOT / "src", "src")
+    shutil.copy(ROOT / "dvc.yaml", ".")
+    shutil.copytree(ROOT / "stages", "stages")
+    Path(".dvc").mkdir()
     usual = (file := Path("src/losh", PREDICT)).read_text()
     if not has_step:
         Path("src/losh/experiments/score/step.py").unlink()
     file.write_text(f"{usual}# A remark.\n")
-    same = run_of(untrained)
+    same = recorded_run_of(untrained)
     file.write_text(usual + EMPTYING)
-    edited = run_of(untrained)
+    edited = recorded_run_of(untrained)
     file.write_text(usual)
     table = command(same, edited)
     scores, marks, said = (

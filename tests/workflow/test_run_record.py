@@ -120,16 +120,16 @@ class Recorded(EditedFolder):
 
     def commit(self, root=None):
         self.run("git", "add", "-A", root=root)
-        self.run(
-            "git", *"-c user.name=a -c user.email=a@b commit --allow-empty -qm A".split(), root=root
-        )
+        author = "-c", "user.name=a", "-c", "user.email=a@b"
+        self.run("git", *author, "commit", "--allow-empty", "-qm", "A", root=root)
 
     def edit(self, edit, amount):
         if edit in FILES:
             self.put(FILES[edit][0], FILES[edit][1].format(amount))
         elif edit in CODE:
             name, old, new = CODE[edit]
-            assert old in (text := (self.root / name).read_text())
+            text = (self.root / name).read_text()
+            assert old in text
             self.put(name, text.replace(old, new.format(amount) + old))
         if edit == "a submodule":
             self.put("src/library/.gitignore", "__pycache__\n")

@@ -12,7 +12,7 @@ from losh.core.runtime.files import is_file
 from losh.core.runtime.git import git
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError
-from losh.experiments.references import Reference, references
+from losh.experiments.references import Reference, cached_output, references
 
 if TYPE_CHECKING:
     from losh.report.earlier import ComparedRun
@@ -49,7 +49,8 @@ def run_named(name: str) -> ComparedRun | None:
         ran = (git(Path(), "rev-list", "-1", run.commit, "--", "dvc.lock") or run.commit)[:8]
         what = "ended before its training" if run.start else "has not run with its parameters"
         advice = _SCORED if run.start or run.commit.startswith(ran) else f"That run may be {ran}"
-        raise UserError(f"{name} {what}, and holds an earlier run's model ({why})", advice)
+        held = f"it {what}, and holds an earlier run's model ({why})"
+        raise UserError(f"{name} has no scores of its own: {held}", advice)
     short = run.start and git(Path(), "rev-parse", "--short", run.start)
     return ComparedRun(name, run.commit, (short or run.start[:7]).strip())
 
@@ -78,8 +79,6 @@ def experiment_model(name: str) -> Path | None:
 
 def revision_model(rev: str, copy: Path, name: str = DEFAULT_MODEL.name) -> Path | None:
     """Write a model file of a commit, branch or tag to `copy`; None if it is not at hand."""
-    from losh.experiments.runs import cached_output  # slow
-
     if (data := cached_output(DEFAULT_MODEL.with_name(name), rev)) is None:
         return None
     copy.write_bytes(data)

@@ -1,4 +1,4 @@
-"""The experiments that DVC has saved, as git lists them; without the import of DVC."""
+"""The experiments that DVC has saved, as git lists them, and their files. DVC is imported late."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -37,3 +37,19 @@ def references(root: Path = Path()) -> list[Reference]:
         if len(parts) == 5 and len(parts[2]) == 2:  # the others are stashes and running ones
             saved.append(Reference(parts[4], commit, parts[2] + parts[3]))
     return saved
+
+
+def cached_output(path: Path, rev: str) -> bytes | None:
+    """Return a file of an experiment or commit, from Git or DVC's cache.
+
+    None where there is no such revision, or its file is not in the cache.
+    """
+    import dvc.api
+    from dvc.exceptions import DvcException
+    from dvc.scm import SCMError
+    from dvc_data.index import DataIndexError
+
+    try:  # DVC takes a revision's paths from git's root
+        return dvc.api.read(Path(project_prefix(), path).as_posix(), rev=rev, mode="rb")
+    except DvcException, SCMError, DataIndexError, OSError:
+        return None

@@ -18,7 +18,8 @@ from losh.core.runtime.manifests import require_replaceable, write_manifest
 from losh.errors import UserError, reason
 from losh.evaluate.bootstrap import paired_intervals
 from losh.evaluate.mask_files import MASKS_ZIP, MaskFiles
-from losh.experiments.runs import cached_output, find_run, sample_table
+from losh.experiments.references import cached_output
+from losh.experiments.runs import find_run, sample_table
 from losh.experiments.score.kept import kept_masks
 from losh.experiments.shown_masks import written_masks
 from losh.experiments.side_by_side import Masks, SideBySide, require_known

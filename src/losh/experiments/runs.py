@@ -23,7 +23,7 @@ from losh.evaluate.bootstrap import SAMPLE, read_table
 from losh.evaluate.main_scores import MARKS, main_score
 from losh.experiments.identity import Origin
 from losh.experiments.model_file import run_named
-from losh.experiments.references import project_prefix, references
+from losh.experiments.references import cached_output, references
 from losh.report.comparability import RunData
 from losh.report.earlier import LISTS, ComparedRun
 from losh.report.provenance import Provenance, changed_code
@@ -184,22 +184,6 @@ def overrides(present: dict[str, Any], wanted: dict[str, Any]) -> list[str]:
         elif new is not ABSENT:
             values[f"+{key}" if old is ABSENT else key] = new
     return [*removed, *shlex.split(as_options(values))]
-
-
-def cached_output(path: Path, rev: str) -> bytes | None:
-    """Return a file of an experiment or commit, from Git or DVC's cache.
-
-    None where there is no such revision, or its file is not in the cache.
-    """
-    import dvc.api
-    from dvc.exceptions import DvcException
-    from dvc.scm import SCMError
-    from dvc_data.index import DataIndexError
-
-    try:  # DVC takes a revision's paths from git's root
-        return dvc.api.read(Path(project_prefix(), path).as_posix(), rev=rev, mode="rb")
-    except DvcException, SCMError, DataIndexError, OSError:
-        return None
 
 
 def sample_table(dataset: str, rev: str) -> pd.DataFrame | None:

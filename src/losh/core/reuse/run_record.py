@@ -169,7 +169,7 @@ AS_SHIPPED = {
     "masks": {
         "stages/evaluate.py": "485eefc1",
         "src/losh/evaluate/launching.py": "d3fdb226",
-        "src/losh/evaluate/evaluation.py": "4eb0271b",
+        "src/losh/evaluate/evaluation.py": "dbecc711",
     },
 }
 """The code that only a stage runs in full -> its digest in a version that a step can stand in for.

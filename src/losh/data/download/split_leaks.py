@@ -124,7 +124,7 @@ def _likely(
     for other, probes in others.items():
         for some in _turns_of(probes):
             coarse = _coarse(some)
-            found = index.knnSearch(coarse, LIKELY, params={"checks": 128})[0].T
+            found = index.knnSearch(coarse, LIKELY, params={"checks": 128})[0].T.astype(int)
             nearest_first = found[np.abs(points[found] - coarse).max(axis=2) <= ALIKE]
             for n in islice(dict.fromkeys(np.searchsorted(ends, nearest_first, "right")), LIKELY):
                 likely[own[n]].append((other, some))

@@ -33,7 +33,8 @@ from losh.experiments.ablation.rows import (
     valid_params,
 )
 from losh.experiments.identity import Origin, shared_parameters
-from losh.experiments.runs import Experiment, cached_output
+from losh.experiments.references import cached_output
+from losh.experiments.runs import Experiment
 from losh.migrations import ablation as earlier_lines
 from losh.report.comparability import TRAINED, RunData
 from losh.report.control import SET_BY_ROWS, params_digest

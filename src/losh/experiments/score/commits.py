@@ -3,6 +3,7 @@
 import json
 import os
 import sys
+from collections.abc import Iterable
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -28,6 +29,7 @@ from losh.migrations.parameters import translate
 from losh.report.provenance import Provenance, changed_code, values_at
 
 _STEP = "losh.experiments.score.step"
+_UNRECORDED = "inputs that it has not recorded"
 OWN = ("frames", "texts", "masks")
 """The steps that a commit can take with its own files."""
 
@@ -74,7 +76,7 @@ class Commit:
     def changes(self) -> Differences:
         """Those of today's inputs. Without a record, any of them may differ."""
         if self._is_a_run and not self._record.stages:
-            return {step: {"inputs that it has not recorded": ""} for step in OWN}
+            return {step: {_UNRECORDED: ""} for step in OWN}
         return self._record.differences()
 
     @cached_property
@@ -82,10 +84,10 @@ class Commit:
         """The steps that it takes with its own files, since today's differ."""
         return [step for step in OWN if step in self.changes and step in self._known_steps]
 
-    def changed_inputs(self) -> set[str]:
-        """Name the `changes` of `own_steps`. Of a digest of code, only git can tell the files."""
-        names = {name for step in self.own_steps for name in self.changes[step]}
-        listed = {name for name in names if self.scored and not name.startswith(CODE_OF)}
+    def in_words(self, inputs: Iterable[str]) -> set[str]:
+        """Name some of `changes` for a user. Of a digest of code, only git can tell the files."""
+        names = {*inputs}
+        listed = {name for name in names if not name.startswith((CODE_OF, _UNRECORDED))}
         return names if listed == names else listed | {*changed_code(self.rev)} or names
 
     def not_restored(self, step: str) -> dict[str, str]:

@@ -65,7 +65,8 @@ def score_dataset(
     runs = [one.run for one in models if one.run and one.run.own_steps]
     if names := [run.name for run in runs]:  # before any of that code runs
         who = " and ".join(names) + (" are each" if names[1:] else " is")
-        differs = some_of(sorted({name for run in runs for name in run.changed_inputs()}))
+        changed = (run.in_words(run.changes[step]) for run in runs for step in run.own_steps)
+        differs = some_of(sorted(set[str]().union(*changed)))
         print(f"note: {who} run with its own code, which differs in {differs}", flush=True)
     has_files = any(not x.commit and GIVEN_MASKS not in x.file.config for x in models)
     if has_files and (edits := skipped_by_score(dataset.name)):
@@ -121,7 +122,7 @@ def _unlike_its_record(run: Commit, dataset: Dataset, scores: dict[str, Any]) ->
     if len(pairs) == len(scores[SCORED]) and not other:
         return ""
     steps = [*OWN, INSTALLED, *["dataset"] * is_stored]
-    names = sorted({name for step in steps for name in run.not_restored(step)})
+    names = sorted(run.in_words(name for step in steps for name in run.not_restored(step)))
     return "; ".join([*other[:1], *[f"{some_of(names)} cannot be restored"] * bool(names)])
 
 
