@@ -51,7 +51,7 @@ test-tool: $(VENV)/.for-tests
 	$(PYTEST) -m weekly -k "video_tool or readme_masks_a_video"
 
 test-sweep: $(VENV)/.for-quick-tests
-	LOSH_SWEEP=all python -m pytest tests/workflow/test_promise.py tests/sweep -n auto
+	LOSH_SWEEP=all python -m pytest tests/workflow/test_promise.py tests/workflow/test_run_record.py tests/sweep -n auto
 
 test-slow: $(VENV)/.for-tests
 	python -m pytest tests -m slow

@@ -158,10 +158,11 @@ class Recorded(EditedFolder):
     def stored(self):
         return json.loads((self.root / "metrics/eval/first.json").read_text())["test"]["j_and_f"]
 
-    def row(self, name, *words):
+    def row(self, name, **variables):
         """Return the score and the mark that `losh score` gives a run, and all that it prints."""
         table = self.root.with_name("table.csv")
-        said = self.run("losh", "score", *words, "--model", name, "-o", str(table), "--overwrite")
+        words = "losh", "score", "--model", name, "-o", str(table), "--overwrite"
+        said = self.run(*words, PYTHONPATH=str(self.root / "src"), **variables)
         row = pd.read_csv(table).fillna("").query("by == 'all' and split == 'test'").iloc[0]
         return row["j_and_f"], row["marks"], said
 
@@ -175,7 +176,7 @@ def project(tmp_path_factory):
 def test_a_run_gets_its_stored_score_or_a_mark(edit, project):
     name, own = project.run_of(edit, random.Random(edit).randint(2, 9))
     assert (own == project.control) == (edit in IDLE)  # else this edit could show no fault
-    score, mark, said = project.row(name)
+    score, mark, said = project.row(name, LOSH_REUSE="0")  # kept masks would hide a lost input
     if edit in LOST:
         assert str(own) in mark and LOST[edit] in mark and "losh predict" not in said
         # On other labels no stored score can tell.
@@ -190,6 +191,7 @@ def test_a_run_gets_its_stored_score_or_a_mark(edit, project):
         assert score == pytest.approx(own, abs=6e-5) and not mark
     is_passed_on = edit in (*IDLE, "a setting of prediction", "the frames' size", "the command")
     assert ("with its own code" in said) != is_passed_on
+    assert not any(".gitmodules" in x.read_text() for x in project.root.glob("scratch/loaded/*/*"))
 
 
 def _without_last_row(project, table):

@@ -18,6 +18,7 @@ from losh.core.runtime import layout
 from losh.core.runtime.files import atomic_write, is_file
 from losh.core.runtime.git import text_at
 from losh.core.runtime.layout import PARAMS
+from losh.core.runtime.unrecorded import unrecorded
 from losh.errors import UserError, first_line
 
 STAGES = (
@@ -72,6 +73,7 @@ def written_entry(stage: str, base: str, dataset: str = DATASET) -> StageEntry:
     return StageEntry(written.get("cmd"), deps, keys, outs=outs)
 
 
+@unrecorded()  # DVC reads files of git, such as .gitmodules
 def resolved_entry(stage: str, base: str, dataset: str) -> StageEntry:
     """Return a stage with all that it watches. DVC resolves what our own stages do not use.
 
