@@ -93,9 +93,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         }
         if stage in models:
             content["models"] = models[stage]
-        if (
-            f"{CODE_DIGESTS}/{stage}.json" not in codes[stage].entry.deps
-        ):  # a stored project may lack it
+        if f"{CODE_DIGESTS}/{stage}.json" not in codes[stage].entry.deps:  # a stored dvc.yaml
             content["code"] = fingerprint(codes[stage].for_dvc())
         if stage == "compute_flow":
             content["datasets"] = params.flow_datasets

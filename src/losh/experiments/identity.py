@@ -41,7 +41,7 @@ class Origin:
     datasets: dict[str, str] = field(default_factory=dict)
     """Dataset -> the digest of the user's files."""
     trees: list[str] = field(default_factory=list, compare=False)
-    """`_workspace_trees`. Of a run, only those of 0.16.0 and 0.17.0 have them."""
+    """`_workspace_trees`."""
 
     @classmethod
     def of_commit(cls, rev: str) -> "Origin":
@@ -52,10 +52,7 @@ class Origin:
                 recorded = cls(**json.loads(message.removeprefix(_MARK)))
         code = _code_at(rev)
         files = code | {name: one for name, one in recorded.files.items() if name not in _FOLDERS}
-        edited = edited_folders(recorded.files, code, _FOLDERS, rev[:_DIGITS])
-        if recorded.trees and edited and not recorded.has_code_of(rev):
-            files |= edited
-        return replace(recorded, files=files)
+        return replace(recorded, files=files | edited_folders(recorded, code, _FOLDERS, rev))
 
     @classmethod
     def of_workspace(cls, params: Params) -> "Origin":

@@ -8,7 +8,7 @@ import json
 import re
 from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 import pandas as pd
 
@@ -46,15 +46,25 @@ def amounts_as_json(line: pd.Series, parse: Parse) -> dict[str, str]:
     return {"amounts": json.dumps(amounts), "usual_amounts": json.dumps(usual)}
 
 
+class _Origin(Protocol):
+    @property
+    def files(self) -> Mapping[str, str]: ...
+    @property
+    def trees(self) -> list[str]: ...
+    def has_code_of(self, rev: str) -> bool: ...
+
+
 def edited_folders(
-    at_start: Mapping[str, str], at_end: Mapping[str, str], folders: Collection[str], rev: str
+    at_start: _Origin, at_end: Mapping[str, str], folders: Collection[str], rev: str
 ) -> dict[str, str]:
     """Return digests of their own for the folders of code that changed while a row ran.
 
-    Up to 0.17.0, rows ran in the workspace, and DVC committed the code of their end. If the start
-    had other code, nothing tells which a stage ran.
+    The rows of 0.16.0 and 0.17.0, which alone record `trees`, ran in the workspace, and DVC
+    committed the code of their end. If the start had other code, nothing tells which a stage ran.
     """
-    return {name: EDITED + rev for name in folders if at_start.get(name) != at_end.get(name)}
+    edited = [name for name in folders if at_start.files.get(name) != at_end.get(name)]
+    is_edited = at_start.trees and edited and not at_start.has_code_of(rev)
+    return dict.fromkeys(edited if is_edited else (), EDITED + rev[:8])
 
 
 def corrected(
