@@ -4,6 +4,9 @@ import re
 import shlex
 import subprocess
 import sys
+from functools import partial
+from itertools import product
+from pathlib import Path
 
 import pytest
 import yaml
@@ -11,6 +14,8 @@ from fixtures.ablation_lab import Lab, repository
 
 from losh.errors import UserError
 from losh.experiments.model_file import experiment_model
+from losh.experiments.runs import find_run
+from losh.experiments.score.models import find_candidate
 from losh.video_tool.predict.settings import find_model
 
 pytestmark = pytest.mark.integration
@@ -21,9 +26,8 @@ STAGES = {
 }
 
 
-def test_a_name_gives_that_experiments_model_or_the_reason_why_not(tmp_path, monkeypatch, capsys):
-    monkeypatch.chdir(tmp_path)
-    assert experiment_model("first") is None  # no repository
+def trained(tmp_path, monkeypatch):
+    """Work in a repository with one committed run, whose model is its seed."""
     lab = Lab(repository(tmp_path / "lab"), tmp_path)
     monkeypatch.chdir(lab.root)
     (lab.root / "dvc.yaml").write_text(yaml.safe_dump({"stages": STAGES}))
@@ -31,6 +35,13 @@ def test_a_name_gives_that_experiments_model_or_the_reason_why_not(tmp_path, mon
     lab.run("dvc init -q")
     lab.run("dvc repro -q")
     lab.commit()
+    return lab
+
+
+def test_a_name_gives_that_experiments_model_or_the_reason_why_not(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    assert experiment_model("first") is None  # no repository
+    lab = trained(tmp_path, monkeypatch)
     lab.run("dvc exp run -q --temp -n seed(1) -S train.seed=1")
     lab.run("dvc exp run -q --temp -n early -S train.seed=5 check")
     assert experiment_model("seed(1)").read_text() == "1\n"
@@ -60,6 +71,28 @@ def test_a_name_gives_that_experiments_model_or_the_reason_why_not(tmp_path, mon
     (remove,) = re.findall("`(dvc exp remove .*?)`", str(lacking.value))
     lab.run(" ".join(shlex.split(remove)))
     assert experiment_model(commits[0]) is None and experiment_model(commits[1])
+
+
+def test_every_command_refuses_two_meanings_and_a_commit_that_has_not_run(tmp_path, monkeypatch):
+    lab = trained(tmp_path, monkeypatch)
+    for name in ("tagged", "branched", "folder"):
+        lab.run(f"dvc exp run -q --temp -n {name} -S train.seed={len(name) + len(set(name))}")
+    lab.run("git tag tagged")
+    lab.run("dvc exp branch -q branched branched")
+    lab.run("git branch twice " + find_run("branched").commit)
+    lab.run("git tag twice")
+    (lab.root / "folder").mkdir()
+    (lab.root / "params.yaml").write_text("train: {seed: 7}\n")
+    lab.commit()
+    lab.run("git tag unrun")
+    of_score = partial(find_candidate, folder=tmp_path, here=Path())
+    causes = {"tagged": "2 runs are called", "twice": "2 runs are called", "unrun": "train.seed"}
+    for find, (name, cause) in product((find_run, find_model, of_score), causes.items()):
+        with pytest.raises(UserError, match=cause):
+            find(name)
+    with pytest.raises(UserError, match="both a folder and a run"):
+        of_score("folder")
+    assert experiment_model("branched").read_text() == "16\n"  # the branch is the same run
 
 
 def test_a_name_that_is_no_experiments_imports_no_slow_library(tmp_path):

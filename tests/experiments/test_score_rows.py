@@ -7,6 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pandas as pd
 import pytest
 import yaml
 from experiments.scoring import FOLDER, ROWS, command, project, stage, write_masks
@@ -26,7 +27,7 @@ from losh.core.reuse import cache_key
 from losh.core.reuse.dvc_files import cached_file, md5_of
 from losh.evaluate.mask_files import MaskFiles
 from losh.evaluate.mask_metrics import MASK_METRICS
-from losh.experiments.score import datasets
+from losh.experiments.score import commits, datasets
 from losh.networks.losh.checkpoint import load_model, save_model
 
 pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("predicted")]
@@ -128,6 +129,20 @@ def test_a_run_predicts_with_its_own_code_or_is_marked(has_step, untrained, pred
     assert (PREDICT in marks[edited]) != has_step
 
 
+def test_the_user_is_told_before_a_runs_own_code_starts(untrained, monkeypatch, capsys):
+    make_squares(FOLDER, *SQUARES)
+    project()
+    put(Path("src/losh/experiments/score/step.py"), '{"texts": _texts, "masks": _masks}')
+    put(parser := Path("src/losh/short_text/parse.py"), "X = 1")
+    run, said = run_of(untrained), []
+    parser.write_text("X = 2")
+    monkeypatch.setattr(
+        commits, "run_with_children", lambda *_, **__: said.append(capsys.readouterr().err) or 1
+    )
+    assert f"the code of {run} failed" in refusal(capsys, run)
+    assert f"{run} is run with its own code" in said[0]
+
+
 def test_a_runs_own_code_takes_the_masks_that_it_has_kept(untrained, monkeypatch, tmp_path):
     make_squares(FOLDER, *SQUARES)
     project()
@@ -177,6 +192,25 @@ def test_videos_that_a_model_has_learnt_from_are_left_out_for_all(untrained, cap
     assert {*table["video"].dropna()} == {"bb"}
     assert all("1 of 2 videos" in mark for mark in whole(table, "marks").values())
     assert "trained on all 2" in refusal(capsys, "older.safetensors")
+
+
+def test_the_stage_leaves_out_learnt_videos_and_no_table_names_the_file(untrained):
+    make_squares(FOLDER, *SQUARES)
+    project()
+    usual = stage(untrained)
+    assert not {"learnt_videos", "only_learnt_videos"} & usual.keys()
+    footage = {x: row["footage"] for x, row in FrameStore(Path("data/frames/d")).videos.items()}
+    network, config = load_model(untrained)
+    for name, videos in {"old": ["a"], "older": ["a", "bb"]}.items():
+        learnt = {"learnt_from": [footage[video] for video in videos]}
+        save_model(Path(f"{name}.safetensors"), network, config | learnt)
+    scores = stage("old.safetensors")
+    assert 2 * scores["samples"] == usual["samples"] and "1 of 2 videos" in scores["learnt_videos"]
+    assert {*pd.read_csv("data/evaluate/d/expressions.csv")["video"]} == {"bb"}
+    assert "all 2 scored videos" in stage("older.safetensors")["only_learnt_videos"]
+    command(untrained, "old.safetensors", options=["--label", "A", "--label", "B", "-o", "t.tex"])
+    latex = Path("t.tex").read_text()
+    assert "1 of 2 videos" in latex and "safetensors" not in latex
 
 
 def test_masks_of_one_split_or_with_gaps_need_no_project(untrained, predicted, capsys):
