@@ -102,7 +102,8 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
     with unrecorded():
         entry = resolved_entry(stage, code.base, dataset)
     listed = [*entry.deps, *_own_deps_of_datasets(code, values)]
-    if is_main:  # an earlier run has shown what it reads
+    is_recorded = is_main and not {"DVC_STAGE", "SLURM_JOB_ID"}.isdisjoint(os.environ)
+    if is_recorded:  # an earlier run has shown what it reads
         _require_made(own, code.unlisted(listed))
     with recording_reads(code, entry, values):
         yield
@@ -112,7 +113,8 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
     if not is_main:
         return
     if unlisted := code.unlisted(listed):
-        _require_made(own, unlisted)
+        if is_recorded:
+            _require_made(own, unlisted)
         outer = _outermost(unlisted)
         print(
             f"note: {stage} read {len(outer)} file(s) or folder(s) that DVC cannot see in other "
