@@ -33,7 +33,7 @@ _NOISE = 1e-6
 """A relative change of the input that stands for another machine's rounding."""
 _FRAMES, _SIZE, _KEPT = 2, (48, 64), 32
 """The first input's frames and pixels, and the values that are kept of each output."""
-_LEAST, _MOST, _KEPT_OF_VIDEO = (3, 64, 80), (66, 256, 256), 128
+_LEAST, _MOST, _KEPT_OF_VIDEO = (3, 64, 64), (66, 256, 256), 128
 """The same of the video."""
 _REMEMBERED = 16
 """Frames that fill SAM 2's memory."""
