@@ -132,8 +132,11 @@ def test_pictures_are_of_the_scored_masks_and_run_no_network(kind, untrained, pr
     found = [np.mean(ious(one)[str(untrained)]) for one in drawn.values()]
     assert sorted(found) == pytest.approx(sorted(expected), abs=0.006) and max(found) > 0
     frame = next(iter(drawn.values())).rows[1][1][0][0]
-    assert np.ptp(FrameStore(Path("data/frames/d")).frame(video, 0), axis=2).any()
-    assert (np.ptp(frame, axis=2) > 0).mean() > 0.5, "the frames keep their colours"
+    stored = Image.fromarray(FrameStore(Path("data/frames/d")).frame(video, 0))
+    source = np.asarray(stored.resize(frame.shape[1::-1]))
+    colourful = np.ptp(source, axis=2) > min(30, np.ptp(source, axis=2).max() / 2)
+    kept = (np.ptp(frame, axis=2) > 0) & (frame.argmax(2) == source.argmax(2))
+    assert kept[colourful].mean() > 0.5, "the frames keep their colours"
 
 
 def test_a_figure_keeps_the_masks_colours_and_shows_the_truth_on_grass():
