@@ -63,7 +63,7 @@ CODE = {
 PARAMETERS = {
     "a listed parameter": "mine.rows={}",
     "a setting of prediction": "evaluate.threshold=0.0{}",
-    "the frames' size": "frames.short_side=3{}",
+    "the input's size": "evaluate.short_side=3{}",
 }
 LOST = {
     "an ignored file": "configs/ignored.txt",
@@ -188,8 +188,9 @@ def test_a_run_gets_its_stored_score_or_a_mark(edit, project):
         finally:
             project.put(table, (project.root / "labels.csv").read_text())
     else:
-        assert score == pytest.approx(own, abs=6e-5) and not mark
-    is_passed_on = edit in (*IDLE, "a setting of prediction", "the frames' size", "the command")
+        assert score == pytest.approx(own, abs=6e-5)
+        assert re.fullmatch("(The scores are of an input of [^.]*.)" * ("size" in edit), mark)
+    is_passed_on = edit in (*IDLE, "a setting of prediction", "the input's size", "the command")
     assert ("with its own code" in said) != is_passed_on
     assert not any(".gitmodules" in x.read_text() for x in project.root.glob("scratch/loaded/*/*"))
 

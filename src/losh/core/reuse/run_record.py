@@ -81,7 +81,7 @@ class RunRecord:
 
     def cached_deps(self) -> dict[str, Path]:
         """Return the listed files of the project that DVC's cache has, as of a user's own stage."""
-        md5s = {}
+        md5s: dict[str, str] = {}
         for dep in (dep for entry in self.stages.values() for dep in entry.get("deps", ())):
             name, md5 = dep["path"], dep.get("md5")
             if md5 and not (_MADE_ANEW.fullmatch(name) or name.startswith(("/", ".."))):
@@ -146,13 +146,16 @@ def _named(entry: dict[str, Any], values: dict[str, Any]) -> _Input:
     if (inputs := entry.get("inputs", {})) is None:
         yield "files whose digests DVC's cache lacks", None, ""
         return
-    for kind, digest in {"files": content_digest, "models": model_identity}.items():
+    for kind in ("files", "models"):
         for key, then in inputs.get(kind, {}).items():
             # What the start or a model file names, `losh score` checks when it opens that.
             if key not in _PASSED_ON and isinstance(name := value_at(values, key), str):
                 now = None
                 with suppress(UserError, OSError):
-                    now = digest(resolve_in_repo(Path(name)) if kind == "files" else Path(name))
+                    if kind == "files":
+                        now = content_digest(resolve_in_repo(Path(name)))
+                    else:
+                        now = model_identity(Path(name))
                 yield name, then, now
 
 
