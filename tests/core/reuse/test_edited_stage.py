@@ -98,6 +98,8 @@ def test_a_file_that_is_listed_for_each_dataset_is_no_old_data_for_another(run, 
         table.read_text()
     loaded_files.listen()
     monkeypatch.setattr(watching, "outdated_makers", lambda files: ["table@other"] * bool(files))
+    run("parse_text.py moving_shapes", "out.txt", "")  # by hand, DVC records nothing
+    monkeypatch.setenv("DVC_STAGE", "parse_text@moving_shapes")
     with pytest.raises(SystemExit, match="1"):
         run("parse_text.py moving_shapes", "out.txt", "")
     graph = yaml.safe_load(Path("dvc.yaml").read_text())
