@@ -173,8 +173,9 @@ def test_a_project_reproduces_experiments_and_follows_an_upgrade(wheel, tmp_path
     said = run("dvc", "exp", "run", "--temp", "--name", "other", "-S", "evaluate.rule=mean")
     assert "Running stage 'evaluate@moving_shapes'" in said and "Running stage 'train'" not in said
     assert "mean_iou" in run("dvc", "metrics", "diff", "--all", "HEAD", "other")
-    _, _, *rows = run("losh.cli", "compare").split("\n\n")[0].splitlines()
-    assert len(rows) == 3 and all(re.search(r" 0\.\d{3}", row) for row in rows), rows
+    _title, _head, _rule, *rows = run("losh.cli", "compare").split("\n\n")[0].splitlines()
+    assert len(rows) == 2 and all(re.search(r" 0\.\d{3}", row) for row in rows), rows
+    assert rows[1].startswith("other ")
     run("losh.cli", "recipe", "losh_a2d_sentences")
     assert "a2d_sentences" in yaml.safe_load((root / "params.yaml").read_text())["datasets"]
 
