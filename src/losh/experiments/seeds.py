@@ -11,6 +11,7 @@ from typing import Any
 
 from losh.core.params.no_effect import unread_keys
 from losh.core.reuse.ast_digest import program_text
+from losh.core.reuse.dvc_files import locked_stages
 from losh.core.runtime.git import text_at
 from losh.core.runtime.layout import PARAMS, SOURCE
 from losh.errors import UserError, some_of
@@ -73,7 +74,7 @@ class Record:
         """What its training and its evaluation have read -> the digest."""
         return {
             one["path"]: one.get("md5")
-            for name, stage in (self._values("dvc.lock").get("stages") or {}).items()
+            for name, stage in locked_stages(self._commit).items()
             for one in stage.get("deps", ())
             if name.partition("@")[0] in ("train", "evaluate")
             and not one["path"].startswith(_SCORED)
