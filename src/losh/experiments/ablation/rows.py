@@ -325,7 +325,10 @@ def plan(
 def _pretrained(params: Params, given: dict[str, Any]) -> dict[str, dict[str, Any]]:
     """Plan that row with those of the `given` values that it needs; nothing without the tool."""
     if not has_tool():
-        print(f"note: the row {pretrained.ROW} needs the video tool: left out", file=sys.stderr)
+        print(
+            f"note: the row {pretrained.ROW} is left out: it needs the video tool",
+            file=sys.stderr,
+        )
         return {}
     needed = (*pretrained.READ, "train.datasets", "evaluate.on_error", "evaluate.write_masks")
     values = {key: x for key, x in given.items() if key.lstrip("+").startswith(needed)}
