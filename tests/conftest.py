@@ -46,6 +46,16 @@ WORKER_MEMORY = 4e9
 """Bytes for a test process with its fork server and a stage."""
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--gpu", action="store_true", help="let the tests use this machine's GPU")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Hide the GPUs: most tests expect a CPU's last bits, or pretend a GPU of their own."""
+    if not config.getoption("gpu"):
+        os.environ["CUDA_VISIBLE_DEVICES"] = ""
+
+
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_auto_num_workers() -> int | None:
     """Give `-n auto` a process per core, as far as memory allows; xdist's variable comes first."""
@@ -70,6 +80,9 @@ def pytest_itemcollected(item: pytest.Item) -> None:
     is_slower = any(map(item.get_closest_marker, ("integration", "slow", "weekly")))
     if lies_in(item.path, QUICK) and not is_slower and "browser" not in item.fixturenames:
         item.add_marker("quick")
+    if item.get_closest_marker("needs_gpu"):
+        item.add_marker("gpu")
+        item.add_marker(pytest.mark.skipif(not item.config.getoption("gpu"), reason="needs --gpu"))
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

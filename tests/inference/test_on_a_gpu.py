@@ -137,6 +137,24 @@ def test_a_gpus_masks_are_a_cpus(kind, budget, untrained):
         assert_same(masks_of(tracker_of(untrained, gpu.device, budget, **options), pairs), expected)
 
 
+@pytest.mark.needs_gpu
+@pytest.mark.parametrize("base", ["mttr", "referformer", "sgmg", "samwise"])
+def test_a_real_gpus_masks_in_float32_are_a_cpus(base, tmp_path):
+    def model():
+        path = tmp_path / "model.safetensors"
+        if base == "samwise":
+            return imported("video", LOSH)
+        return path if path.exists() else save_untrained(path, model__base=base)
+
+    frames, pairs = video(10, 61, 110)[0] if base == "samwise" else FRAMES, PAIRS[1::3]
+    threshold = threshold_for(model(), pairs[0], frames[:2] if base == "samwise" else frames)
+    expected, found = (
+        masks_of(tracker_of(model(), torch.device(name), threshold=threshold), pairs, frames)
+        for name in ("cpu", "cuda")
+    )
+    assert_same(found, expected)
+
+
 def test_a_long_video_takes_no_more_of_a_gpu_than_the_budget_allows(untrained):
     peaks, budget = [], 20_000
     for count in (8, 48):

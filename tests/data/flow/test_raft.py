@@ -78,7 +78,9 @@ def moving(count):
     return np.stack([wide[:, 2 * t : 2 * t + 131] for t in range(count)])
 
 
-@pytest.mark.parametrize("device", ["cpu", "cuda"])
+@pytest.mark.parametrize(
+    "device", ["cpu", "cuda", pytest.param("cuda:0", marks=pytest.mark.needs_gpu)]
+)
 @pytest.mark.parametrize("model", ["raft_small", "raft"])
 def test_the_flow_is_that_of_ptlflows_forward(model, device, tmp_path):
     torch.manual_seed(0)
@@ -92,7 +94,8 @@ def test_the_flow_is_that_of_ptlflows_forward(model, device, tmp_path):
         (expected,) = run_network(load_network(model, str(weights), 3), images, images.flip(0))
     with pretend_gpu(device) if device == "cuda" else nullcontext():
         found = np.concatenate(FlowEstimator(params, device).estimate_both(frames, [(0, 1)]))
-    assert np.abs(found - expected.numpy()).max() < 1e-3 and expected.abs().max() > 0.1
+    most = 0.05 if device == "cuda:0" else 1e-3  # a real GPU's convolutions use TF32
+    assert np.abs(found - expected.numpy()).max() < most and expected.abs().max() > 0.1
 
 
 def test_a_frame_is_encoded_once_and_a_pairs_bits_do_not_depend_on_its_batch():
