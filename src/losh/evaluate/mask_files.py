@@ -109,10 +109,10 @@ class MaskNames:
 
 def mask_png(mask: np.ndarray) -> bytes:
     """Encode a mask, bool [H, W], as an 8-bit grey PNG of 0 and 255."""
-    # Run lengths suit masks: smaller than level 6's, and faster. Both are given, lest another
-    # OpenCV's defaults change the bytes.
-    options = [cv2.IMWRITE_PNG_COMPRESSION, 1, cv2.IMWRITE_PNG_STRATEGY]
-    options.append(cv2.IMWRITE_PNG_STRATEGY_RLE)
+    # Run lengths suit masks, and a search for each row's filter would take four times as long. All
+    # are given, lest another OpenCV's defaults change the bytes.
+    options = [cv2.IMWRITE_PNG_COMPRESSION, 1, cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_NONE]
+    options += [cv2.IMWRITE_PNG_STRATEGY, cv2.IMWRITE_PNG_STRATEGY_RLE]
     return cv2.imencode(".png", mask.astype(np.uint8) * 255, options)[1].tobytes()
 
 
