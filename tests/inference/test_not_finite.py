@@ -93,3 +93,9 @@ def test_steps_that_fp16_drops_are_counted_and_most_of_them_give_no_model(
         with one_line_error("fp16 dropped 2 of 2 steps", "train.precision"):
             run(tiny_data, tmp_path, **changes)
     assert (tmp_path / "model/model.safetensors").exists() != overflows
+
+
+@pytest.mark.integration
+def test_a_short_training_in_fp16_finds_its_loss_scale_and_drops_no_first_step(tiny_data, tmp_path):
+    changes = {"train__precision": "fp16", "train__validation_fraction": 0.0, "train__epochs": 1}
+    assert run(tiny_data, tmp_path, **changes)["fp16_dropped_steps"] == 0

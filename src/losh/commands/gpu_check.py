@@ -45,9 +45,6 @@ TRAINING = {"epochs": 3, "short_side": 64, "warmup_steps": 0, "validation_fracti
 """Without a warm-up the loss falls at once, so that it shows wrong gradients too."""
 TOLERANCE = 0.1
 """Largest relative difference from the CPU's result that counts as rounding."""
-_LOSS_SCALE = 2.0**10
-"""Of fp16. From the usual scale the first steps overflow and are skipped, which a comparison after
-so few would take for a fault."""
 Row = tuple[str, str]
 
 
@@ -141,7 +138,7 @@ def _train(params: Params, out: Path, processes: int) -> tuple[float, float]:
 
 def _train_quietly(params: Params, out: Path) -> None:
     with contextlib.redirect_stdout(io.StringIO()):
-        train(params, out, out, DATA, out / "scratch", _LOSS_SCALE)
+        train(params, out, out, DATA, out / "scratch")
 
 
 def _predict(path: Path, device: torch.device) -> tuple[Tensor, float]:

@@ -47,6 +47,8 @@ SAVE_EVERY = 180.0
 """Seconds between saves within an epoch: a kill costs no more. LOSH_SAVE_EVERY overrides it."""
 INITIAL_SCALE = 2.0**16
 """Of the loss under fp16: PyTorch's default."""
+HALVINGS = 16
+"""Of that scale in the first step, at most."""
 LEAST_SCALE = 2.0**-8
 """Under fp16, a gradient that is not finite even at this scale of the loss is no overflow."""
 _UNWATCHED = (
@@ -118,7 +120,6 @@ class Trainer:
         state_path: the checkpoint file, from which the training resumes if the file exists.
         task: how the dataset's items become losses.
         live: the folder of the curves by step, see `Monitor`.
-        loss_scale: the first factor of the loss under fp16; None is `INITIAL_SCALE`.
 
     Attributes:
         saved_too: more objects with a `state_dict`, by name, which the checkpoint holds.
@@ -134,7 +135,6 @@ class Trainer:
         processes: Processes,
         state_path: Path,
         live: Path,
-        loss_scale: float | None = None,
     ) -> None:
         self.params, self.processes, self.state_path = params, processes, state_path
         self.dataset, self.batches = dataset, batches
@@ -147,8 +147,7 @@ class Trainer:
         self.task = task
         self.compute = task.compute
         self.scaled = self.compute.dtype == torch.float16
-        scale = (loss_scale or INITIAL_SCALE) if self.scaled else 1.0
-        self.scaler = torch.amp.GradScaler(self.device.type, scale)
+        self.scaler = torch.amp.GradScaler(self.device.type, INITIAL_SCALE if self.scaled else 1.0)
         self.wrapped: nn.Module = task.step
         state = load_state(state_path) if processes.main_sees(state_path) else None
         self.micro_batching = None
@@ -301,8 +300,9 @@ class Trainer:
                 factor = rate_factor(self._global_step, progress.epoch, steps, self.params)
                 for group in self.optimizer.param_groups:
                     group["lr"] = group["base"] * factor
+                step = self._first_in_fp16 if self.scaled and not self._global_step else self._step
                 try:
-                    losses = self._step(readable(batch) if isinstance(batch, list) else batch)
+                    losses = step(readable(batch) if isinstance(batch, list) else batch)
                 except (RuntimeError, MemoryError) as error:
                     if self.micro_batching and is_out_of_memory(error):
                         self.micro_batching.resume_smaller(f"at step {self._global_step + 1}")
@@ -506,6 +506,14 @@ class Trainer:
         where = f"epoch {self.progress.epoch + 1}, step {self.progress.step + 1}; "
         where += self.task.describe(loaded)
         return names, read_later(torch.cat([values, overflowed[None], norm[None]])), where
+
+    def _first_in_fp16(self, loaded: Any) -> tuple[list[str], Callable[[], list[float]], str]:
+        """Repeat the step until the loss scale fits; a short training would else drop all steps."""
+        for _ in range(HALVINGS):
+            *losses, overflowed, _ = (step := self._step(loaded))[1]()
+            if not (overflowed and math.isfinite(sum(losses))):
+                break
+        return step
 
     def _shares_statistics(self, passes: int) -> bool:
         """Whether the processes have batch norms to share, and equally many passes in this step."""

@@ -45,7 +45,6 @@ def train(
     metrics: Path,
     root: Path = Path("data"),
     scratch: Path = SCRATCH,
-    loss_scale: float | None = None,
 ) -> dict[str, Any]:
     """Train, or resume an interrupted training; return the summary that train.json holds.
 
@@ -58,7 +57,6 @@ def train(
         metrics: folder of train.json, the curves by epoch in train/, and by step in live/.
         root: the folder data/.
         scratch: folder of the checkpoints from which trainings resume.
-        loss_scale: see `Trainer`.
 
     Raises:
         SystemExit: 128 + the signal's number, after a signal; a checkpoint is saved.
@@ -74,9 +72,7 @@ def train(
         processes.try_exchange()
         compute = Compute.choose(params.train.precision, params.train.tf32, processes.device)
         with folder.opened(processes), compute.switches(), memory_advice(*_LESS_MEMORY):
-            run = partial(
-                _run_training, params, root, out, metrics, folder, processes, compute, loss_scale
-            )
+            run = partial(_run_training, params, root, out, metrics, folder, processes, compute)
             return restarting(run, processes)
     finally:
         stop()
@@ -90,7 +86,6 @@ def _run_training(
     folder: RunFolder,
     processes: Processes,
     compute: Compute,
-    loss_scale: float | None,
 ) -> dict[str, Any]:
     """Run a training from top to bottom: data, model, optimiser, epochs, validation, outputs."""
     options, is_main = params.train, processes.is_main
@@ -109,7 +104,7 @@ def _run_training(
     if is_main:
         folder.find_checkpoint(batches.steps)
     checkpoint, live = folder.checkpoint, metrics / "live"
-    trainer = Trainer(task, dataset, batches, options, processes, checkpoint, live, loss_scale)
+    trainer = Trainer(task, dataset, batches, options, processes, checkpoint, live)
     folder.accept(trainer.progress, processes)
 
     with closing(trainer), trainer.stop.noted(), _progress_bar(trainer) as bar:
