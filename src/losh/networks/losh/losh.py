@@ -1,5 +1,6 @@
 """LoSh: a base pipeline run on the long and the short expression at once (arXiv 2306.08736)."""
 
+import warnings
 from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
@@ -66,6 +67,7 @@ class LoSh(TwoStreams):
 
     def compile_blocks(self) -> None:
         """Compile the repeated blocks of backbone and encoder, for inputs of any size."""
+        warnings.filterwarnings("ignore", "TensorFloat32 tensor cores")  # train.tf32 decides that
         limits = torch._dynamo.config
         limits.recompile_limit = max(limits.recompile_limit, _KINDS_OF_BLOCKS)
         for block in (*self.base.backbone.repeated_blocks(), *self.base.encoder_layers):
