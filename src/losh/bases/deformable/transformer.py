@@ -20,6 +20,7 @@ from torch import Tensor, nn
 
 from losh.core.params import DeformableParams
 from losh.networks.constants import kept_by_shape, tensor_like
+from losh.networks.kernels import can_fuse
 from losh.networks.losh.layers import Attention, feed_forward
 from losh.networks.losh.structures import Tokens
 from losh.networks.products import with_fast_products
@@ -133,6 +134,11 @@ class DeformableAttention(nn.Module):
         Returns:
             [M, N, heads * d].
         """
+        if can_fuse(value, value.shape[3]):
+            from losh.networks.kernels.deformable import sample
+
+            sides = [side for shape in shapes for side in shape]
+            return sample(value.contiguous(), points.contiguous(), weights.contiguous(), sides)
         maps = value.permute(0, 2, 3, 1).flatten(0, 1)  # [M * heads, d, S]
         grids = (2 * points - 1).permute(0, 2, 3, 4, 1, 5).flatten(0, 1)
         weights = weights.permute(0, 2, 3, 4, 1).flatten(0, 1)  # [M * heads, levels, P, N]

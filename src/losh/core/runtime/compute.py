@@ -93,6 +93,12 @@ class Compute:
         return f"{self.device.type} {self.dtype} tf32={self.tf32}"
 
 
+def multiplies_in_tf32(device: torch.device) -> bool:
+    """Whether float32 matrix products use TF32 there now."""
+    is_allowed = device.type == "cuda" and torch.backends.cuda.matmul.fp32_precision == "tf32"
+    return is_allowed and torch.cuda.get_device_capability(device) >= (8, 0)
+
+
 def named_device(name: str | torch.device | None) -> torch.device:
     """Return a device that the user names, such as `cuda:1`; None: that of `pick_device`.
 

@@ -23,6 +23,7 @@ from torchvision.models.video.swin_transformer import PatchEmbed3d
 from losh.core.params import BackboneParams
 from losh.networks.backbones.backbone import Backbone, MotionBranch
 from losh.networks.backbones.windows import Size3, bias_columns, displacements, window_tokens
+from losh.networks.kernels import can_fuse
 
 MASKED = -1000.0
 """Logit of two tokens of different regions. The published -100 gives denormals, slow on a CPU."""
@@ -46,16 +47,27 @@ class WindowAttention(nn.Module):
         shape = *x.shape[1:4], *self.window, *self.shift
         # Padding follows the norm: a padded token is zeros, so its key and value are the biases.
         tokens = F.pad(x.flatten(1, 3), (0, 0, 0, 1))
+        if can_fuse(x, x.shape[4] // self.num_heads):
+            from losh.networks.kernels.windows import window_attention
+
+            table = self.relative_position_bias_table.float()
+            attended = window_attention(self.qkv(tokens), table, [*shape])[0]
+        else:
+            attended = self._by_kind(tokens, shape)
+        return self.proj(attended).view(x.shape)
+
+    def _by_kind(self, tokens: Tensor, shape: tuple[int, ...]) -> Tensor:
+        """Attend in each kind of windows: [B, L + 1, C] -> [B, L, C]; see `window_tokens`."""
         order, places, kinds = window_tokens(tokens, shape)
         qkv = self.qkv(tokens.index_select(1, order)).split([m * n for m, n in kinds], 1)
-        bias = self._bias(x, shape, sum(n for _, n in kinds)).to(qkv[0].dtype)
+        bias = self._bias(tokens, shape, sum(n for _, n in kinds)).to(qkv[0].dtype)
         biases, parts = bias.split([n * n for _, n in kinds], 1), []
         for part, bias, (m, n) in zip(qkv, biases, kinds, strict=True):
             heads = part.unflatten(1, (m, n)).unflatten(3, (3, self.num_heads, -1))
             q, k, v = heads.permute(3, 0, 1, 4, 2, 5).flatten(1, 2).contiguous()  # [B M, h, n, .]
             attended = _biased_attention(q, k, v, bias.view(1, -1, n, n))
-            parts.append(attended.transpose(1, 2).reshape(len(x), m * n, -1))
-        return self.proj(torch.cat(parts, 1).index_select(1, places)).view(x.shape)
+            parts.append(attended.transpose(1, 2).reshape(len(tokens), m * n, -1))
+        return torch.cat(parts, 1).index_select(1, places)
 
     def _bias(self, like: Tensor, shape: tuple[int, ...], queries: int) -> Tensor:
         """Return the bias of all kinds' pairs of cells, [h, .]; see `bias_columns`."""

@@ -16,6 +16,8 @@ from losh.networks.constants import kept_by_shape
 from losh.networks.losh.structures import copy_to
 
 Size3 = tuple[int, int, int]
+BLOCK = 64
+"""Cells that the fused kernel takes at once."""
 
 
 def displacements(window: tuple[int, ...]) -> int:
@@ -73,6 +75,25 @@ def window_tokens(device: torch.device, shape: tuple[int, ...]) -> tuple:
     places[order] = np.arange(len(order))
     tables = (copy_to(torch.from_numpy(x), device) for x in (order, places[:-1]))
     return *tables, tuple(part.shape for part in parts)
+
+
+@kept_by_shape
+def padded_windows(device: torch.device, shape: tuple[int, ...]) -> tuple:
+    """Return all cells' tokens and regions for the fused kernel, in whole `BLOCK`s; and N."""
+    kinds = [(x, np.broadcast_to(regions, x.shape)) for x, regions, _ in _kinds(shape)]
+    tokens, regions = (np.concatenate(x) for x in zip(*kinds, strict=True))
+    more = (0, 0), (0, -(cells := tokens.shape[1]) % BLOCK)
+    tokens = np.pad(tokens, more, constant_values=math.prod(shape[:3])).astype(np.int32)
+    regions = np.pad(regions, more, constant_values=-1).astype(np.int8)
+    return *(copy_to(torch.from_numpy(x), device) for x in (tokens, regions)), cells
+
+
+@kept_by_shape
+def padded_index(device: torch.device, window: tuple[int, ...], cells: int) -> Tensor:
+    """Return the bias table's row for each pair of the cells of `padded_windows`, flat."""
+    # Wrapped, so that the surplus cells' zero gradients are not all added to one row.
+    index = np.pad(relative_positions(window)[:cells, :cells], (0, -cells % BLOCK), "wrap")
+    return copy_to(torch.from_numpy(index.flatten()), device)
 
 
 def bias_columns(like: Tensor, shape: tuple[int, ...]) -> list[Tensor]:
