@@ -54,6 +54,7 @@ FREE = (
     "train.muon_learning_rate",  # null in the default: AdamW, as published
     "train.min_steps_per_epoch",  # null: one pass over the data, as published
     "train.compile",  # the same steps, but for rounding and the draws of dropout
+    "train.cuda_graphs",  # likewise
     "train.keep_every",  # only keeps more files
     "evaluate.write_masks",  # only writes another file
     *("evaluate.published_map", "evaluate.published_j_and_f"),  # only printed

@@ -201,7 +201,8 @@ def test_doctor_prints_a_row_for_each_setting(project, gpu, steps, monkeypatch, 
     assert re.search(r"3 epoch\(s\) are [\d,]+ steps, by published counts", out)
     for name in ("as in params.yaml", "train.precision=bf16"):
         assert re.search(rf"^{name}( +[\d.]+){{3}} +\?( +[\d.]+){{3}}$", out, re.MULTILINE)
-    assert re.search(r"^train.compile=true +fails here .*no compiler\)$", out, re.MULTILINE)
+    for name in ("cuda_graphs", "compile"):
+        assert re.search(rf"^train.{name}=true +fails here .*no compiler\)$", out, re.MULTILINE)
     types = dict.fromkeys(trainer.compute.dtype for trainer, _ in steps)
     assert [*types] == [torch.float32, torch.bfloat16]
 

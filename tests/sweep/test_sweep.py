@@ -28,6 +28,7 @@ EQUAL = ("*.on_error", "datasets.*.verify", "flow.batch_size", "train.checkpoint
 OUT_OF_REACH = {
     "*.tf32": "it needs a GPU",
     "train.compile": "it needs a GPU",
+    "train.cuda_graphs": "it needs a GPU",
     "*.precision=fp32": "on a CPU that is auto",
     "*.precision=auto": "on a CPU that is fp32",
     "*.long_side": "the frames stay below this limit",

@@ -62,8 +62,8 @@ class TrainingTask(Dataset, ABC):
         """Prepare a step's items in a loader's worker; `parts` gets this, or else the items."""
         return loaded
 
-    def compile(self) -> None:
-        """Apply `train.compile`, once the micro-batch is chosen."""
+    def accelerate(self, processes: Processes) -> None:
+        """Apply `train.compile` and `train.cuda_graphs`, once the micro-batch is chosen."""
 
     @abstractmethod
     def parts(self, loaded: list[Any], device: torch.device) -> list[Any]:

@@ -14,6 +14,8 @@ MOST_BYTES = 2**29
 """That one function keeps. ReferFormer's random sizes need about half of them."""
 _LEAST_BYTES = 2**17
 """That a result counts as, which limits their number."""
+_IN_GRAPHS: dict[int, object] = {}
+"""Results that a CUDA graph reads by their addresses. They must outlive the caches."""
 
 
 def kept_by_shape[Result](make: Callable[..., Result]) -> Callable[..., Result]:
@@ -29,6 +31,12 @@ def kept_by_shape[Result](make: Callable[..., Result]) -> Callable[..., Result]:
         if is_traced(like):
             return make(like.device, *shapes)
         if found := kept.get(key := (like.device, shapes)):
+            if (
+                like.is_cuda
+                and torch.cuda.is_initialized()
+                and torch.cuda.is_current_stream_capturing()
+            ):
+                _IN_GRAPHS[id(found[0])] = found[0]
             return found[0]
         # Training cannot use a tensor made in inference mode.
         with torch.inference_mode(False), torch.autocast(like.device.type, enabled=False):

@@ -23,6 +23,8 @@ from losh.data.validation import valid_videos
 from losh.errors import NotFinite, some_of
 from losh.inference.cached_features import open_features
 from losh.inference.predictor import Predictor
+from losh.networks.batch_norm import SharedBatchNorm
+from losh.networks.kernels import triton_runs
 from losh.networks.losh.checkpoint import save_model
 from losh.networks.losh.header import learnt_by, learnt_entry
 from losh.networks.losh.losh import LoSh
@@ -36,6 +38,7 @@ from losh.train.building import (
     read_samples,
 )
 from losh.train.criterion import Counts, Criterion, learns_absence
+from losh.train.cuda_graphs import GraphedNetwork
 from losh.train.inputs import footage_of, read_sentences, text_cache
 from losh.train.own_base import try_saved_model
 from losh.train.short_texts import FEW, few_short_texts, shortened_share
@@ -50,6 +53,7 @@ class ClipTraining(TrainingTask):
     """See TrainingTask. An item is a window of frames with its expressions."""
 
     model: LoSh
+    step: TrainingStep
     micro_batch: int | None = None
     """The most clips of a micro-batch; None: see `micro_batches`."""
 
@@ -115,10 +119,24 @@ class ClipTraining(TrainingTask):
         parts = micro_batches(loaded, self.micro_batch)
         return PaddedStep([PaddedClips.of(part, self.input_format) for part in parts])
 
-    def compile(self) -> None:
-        if self.params.train.compile and self.compute.device.type == "cuda":
-            self.model.compile_blocks()
+    def accelerate(self, processes: Processes) -> None:
+        options, model = self.params.train, self.model
+        if self.compute.device.type != "cuda":
+            return
+        is_shared = processes.world > 1 and SharedBatchNorm in map(type, model.modules())
+        notes = []
+        if options.compile and triton_runs():
+            model.compile_blocks()
             self.criterion.objective.compile()
+        elif options.compile:
+            notes.append("train.compile has no effect without Triton")
+        if options.cuda_graphs and not (model.is_checkpointed or is_shared):
+            self.step.graphed = GraphedNetwork(model)
+        elif options.cuda_graphs:
+            why = "batch norms that the GPUs share" if is_shared else "activation checkpointing"
+            notes.append(f"train.cuda_graphs has no effect with {why}")
+        for note in notes if processes.is_main else ():
+            print(f"note: {note}")
 
     def parts(self, loaded: list[LoadedClip] | PaddedStep, device: torch.device) -> list[Batch]:
         if isinstance(loaded, PaddedStep):

@@ -1,5 +1,6 @@
 """One forward pass of a training: the batch that it takes, the network and the criterion."""
 
+from collections.abc import Callable
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -9,7 +10,7 @@ from torch import Tensor, nn
 from losh.data.clips.batches import Batch
 from losh.inference.text_cache import TextCache
 from losh.networks.losh.losh import Text
-from losh.networks.losh.structures import ClipFlow, Clips, Targets
+from losh.networks.losh.structures import ClipFlow, Clips, LoShOutput, Targets
 from losh.train.criterion import Counts, Criterion
 
 
@@ -54,8 +55,10 @@ class TrainingStep(nn.Module):
         super().__init__()
         self.model = model
         self.criterion = criterion
+        self.graphed: Callable[..., LoShOutput] | None = None
 
     def forward(self, batch: TrainingBatch, counts: Counts | None = None) -> dict[str, Tensor]:
         """Return the losses of a (micro-)batch, see `Criterion`; `counts` are the whole step's."""
         clips, long, short, targets, flow = batch
-        return self.criterion(self.model(clips, long, short), targets, flow, counts)
+        output = (self.graphed or self.model)(clips, long, short)
+        return self.criterion(output, targets, flow, counts)

@@ -162,7 +162,7 @@ class Trainer:
         self._frozen_losses: list[str] = []
         if self.progress.epoch < params.epochs:
             self._try_a_step()
-            task.compile()
+            task.accelerate(processes)
         total = params.epochs * batches.steps
         if state:
             self._restore(state)
@@ -412,6 +412,7 @@ class Trainer:
         """Return the weights and the `_UNWATCHED` objects, to which a layer may refer too."""
         own = (vars(self)[name] for name in _UNWATCHED if name != "wrapped")
         objects = [value for value in own if hasattr(value, "__dict__")]
+        objects += filter(None, [getattr(self.task.step, "graphed", None)])
         return [*saved_weights(self.model), *self.saved_too.values(), *objects]
 
     @contextlib.contextmanager

@@ -60,8 +60,9 @@ def _faster(params: Params) -> Iterator[dict[str, Any]]:
     options, best = params.train, Compute.choose("auto")
     if best.dtype == torch.bfloat16 != Compute.choose(options.precision).dtype:
         yield {"train.precision": "bf16"}
-    if best.device.type == "cuda" and not options.compile:
-        yield {"train.compile": True}
+    for key in ("cuda_graphs", "compile") if best.device.type == "cuda" else ():
+        if not getattr(options, key):
+            yield {f"train.{key}": True}
 
 
 def _in_own_process(changes: Mapping[str, Any], plan: Plan) -> Cost | str:

@@ -288,6 +288,9 @@ class TrainParams(Section):
     compile: bool = False
     """On a GPU, compile the repeated blocks and the mask losses. Dropout then draws
     otherwise; `losh doctor --gpu` shows whether it pays."""
+    cuda_graphs: bool = False
+    """On a GPU, replay the network as CUDA graphs, which is faster. Its Python code then runs once
+    per input size, so it must not branch on counters or random numbers."""
     seed: Seed
     """Seed of weights, order, augmentation and dropout."""
     validation_fraction: float = Field(ge=0, le=0.5)

@@ -51,6 +51,7 @@ class LoSh(TwoStreams):
     base: RVOSPipeline
     config: dict[str, Any] | None = None
     """What `losh.save_network` writes beside the weights."""
+    is_checkpointed = False
 
     def __init__(self, base: RVOSPipeline, params: ModelParams) -> None:
         super().__init__(base, base.params, params)
@@ -64,6 +65,7 @@ class LoSh(TwoStreams):
         """Save memory in training, see RVOSPipeline."""
         self.base.checkpoint_blocks()
         recompute(self.cross_blocks)
+        self.is_checkpointed = True
 
     def compile_blocks(self) -> None:
         """Compile the repeated blocks of backbone and encoder, for inputs of any size."""

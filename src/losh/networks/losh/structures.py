@@ -284,7 +284,7 @@ class Past(NamedTuple):
 
 
 @dataclass(frozen=True)
-class LoShOutput:
+class LoShOutput(Tensors):
     """Predictions of both streams."""
 
     long: list[LayerPred]
