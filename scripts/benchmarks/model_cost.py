@@ -19,6 +19,7 @@ from torch import nn
 from torch.nn.attention import SDPBackend, sdpa_kernel
 from torch.utils.flop_counter import FlopCounterMode
 
+from losh.commands.gpu_check import variables
 from losh.core.media.resizing import InputSize
 from losh.core.runtime.compute import Compute
 from losh.core.runtime.machine import pick_device
@@ -40,7 +41,11 @@ def count_flops(run: Callable[[], object]) -> int:
     was_fused = torch.backends.mha.get_fastpath_enabled()
     torch.backends.mha.set_fastpath_enabled(False)
     try:
-        with sdpa_kernel(SDPBackend.MATH), FlopCounterMode(display=False) as counter:
+        with (
+            variables(LOSH_KERNELS="0"),
+            sdpa_kernel(SDPBackend.MATH),
+            FlopCounterMode(display=False) as counter,
+        ):
             run()
     finally:
         torch.backends.mha.set_fastpath_enabled(was_fused)
