@@ -15,8 +15,6 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 from torch.autograd.forward_ad import unpack_dual
 
-from losh.networks.attention import attend
-
 WIDE = 2**18
 """Weights of one layer from which a network is worth it; the default's largest has 2**16."""
 LEAST_ROWS, LEAST_WORK = 4, 2**22
@@ -91,7 +89,7 @@ def attention(q: Tensor, k: Tensor, v: Tensor) -> Tensor:
     PyTorch's fused kernel multiplies by MKL, but is as fast below `LEAST_KEYS`.
     """
     if torch.is_grad_enabled() or k.shape[2] < LEAST_KEYS or not _suits_onednn(q, k[0, 0], -1):
-        return attend(q, k, v)
+        return F.scaled_dot_product_attention(q, k, v)
     q, out = q * q.shape[-1] ** -0.5, torch.empty_like(q)
     for head in product(*map(range, q.shape[:2])):
         keys, values = k[head].T.contiguous().T, v[head].contiguous().T

@@ -11,7 +11,6 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from losh.networks.attention import attend
 from losh.networks.constants import kept_by_shape
 
 VISIBLE = 10.0
@@ -48,12 +47,8 @@ class MaskDecoder(nn.Module):
     """Predict the first of SAM 2's four masks."""
 
     def __init__(self, sam: Any) -> None:
-        from transformers import AttentionInterface  # takes seconds
-
         super().__init__()
         usual, prompts = sam.mask_decoder, sam.prompt_encoder
-        AttentionInterface.register("losh", _attention)
-        usual.transformer.config._attn_implementation = "losh"
         self.position, self.transformer = sam.shared_image_embedding, usual.transformer
         self.iou_token, self.mask_tokens = usual.iou_token, usual.mask_tokens
         self.no_point, self.no_mask = prompts.not_a_point_embed, prompts.no_mask_embed
@@ -92,11 +87,6 @@ class MaskDecoder(nn.Module):
             score = object_score.head(tokens[:, 0]).float()
             pointer = torch.where(score > 0, pointer, object_score.absent)
         return Decoded(masks, score, pointer, states[1][:, 0, at])
-
-
-def _attention(_: nn.Module, q: Tensor, k: Tensor, v: Tensor, **__: Any) -> tuple[Tensor, None]:
-    """Call `attend` as transformers' layers ask; the decoder's have neither a mask nor dropout."""
-    return attend(q, k, v).transpose(1, 2), None
 
 
 @kept_by_shape

@@ -9,10 +9,10 @@ from functools import partial
 from typing import Any
 
 import torch
+import torch.nn.functional as F
 from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 
-from losh.networks.attention import attend
 from losh.networks.constants import kept_by_shape
 from losh.networks.losh.layers import sine_position
 
@@ -98,7 +98,7 @@ def _attend(
     else:
         k = _rotated(k, turns)
     if not x.is_cpu or values.shape[2] == k.shape[2] or k.shape[1] <= _BLOCK:
-        mixed = attend(q[:, None], k[:, None], values[:, None].to(q))[:, 0]
+        mixed = F.scaled_dot_product_attention(q[:, None], k[:, None], values[:, None].to(q))[:, 0]
         return layer.o_proj(layer.v_proj(mixed))
     # The CPU's fused kernel takes only values as wide as the keys; the other keeps all scores.
     blocks = (q * q.shape[2] ** -0.5).split(_BLOCK, 1)

@@ -5,9 +5,10 @@ keys.
 """
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import cast
+from itertools import product
+from typing import Any, cast
 
 import torch
 import torch.nn.functional as F
@@ -15,7 +16,6 @@ from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 
 from losh.core.params import PipelineParams
-from losh.networks.attention import attend
 from losh.networks.constants import kept_by_shape
 from losh.networks.losh.structures import TextFeats, Tokens, size_of
 from losh.networks.products import with_fast_products
@@ -101,10 +101,71 @@ def xavier_matrices(module: nn.Module) -> None:
 
 
 class Attention(PlainAttention):
-    """`losh.nn.Attention` in the forms of `attend`."""
+    """`losh.nn.Attention`, which here needs less memory for dropout on a CPU."""
 
     def _attend(self, q: Tensor, k: Tensor, v: Tensor, mask: Tensor | None, p: float) -> Tensor:
-        return attend(q, k, v, mask, p)
+        if 0 < p < 1 and q.is_cpu and q.shape[:3].numel() * k.shape[2] > _MANY_SCORES:
+            return _attention_with_dropout(q, k, v, mask, p)
+        return super()._attend(q, k, v, mask, p)
+
+
+_MANY_SCORES, _SCORES_AT_ONCE = 2**24, 2**20
+
+
+def _attention_with_dropout(
+    q: Tensor, k: Tensor, v: Tensor, mask: Tensor | None, p: float
+) -> Tensor:
+    """Compute `scaled_dot_product_attention` with its random draws, keeping one byte per score.
+
+    A CPU has no fused attention with dropout, and would keep twelve. q is [M, heads, N, d], mask
+    [M, 1, 1, S] or None.
+    """
+    rows, keys = q.shape[:2], k.shape[2]
+    kept = torch.empty(*q.shape[:3], keys, dtype=torch.bool).bernoulli_(1 - p)
+    bias = q.new_zeros(*rows, 1, keys)
+    bias = bias if mask is None else bias.masked_fill(~mask, -math.inf)
+    inputs = (x.flatten(0, 1) for x in (q * q.shape[-1] ** -0.5, k, v / (1 - p), bias, kept))
+    return _ChunkedAttention.apply(*inputs).unflatten(0, rows)
+
+
+class _ChunkedAttention(torch.autograd.Function):
+    """(softmax(q k^T + bias) * kept) v, a few scores at a time, and again for the gradients.
+
+    Results go into whole tensors. Small ones that outlive their chunk, as those of a `checkpoint`
+    per chunk do, fragment the heap by gigabytes.
+    """
+
+    @staticmethod
+    def forward(ctx: Any, q: Tensor, k: Tensor, v: Tensor, bias: Tensor, kept: Tensor) -> Tensor:
+        out = torch.empty_like(q)
+        for heads, rows in _chunks(kept):
+            weights = torch.baddbmm(bias[heads], q[rows], k[heads].mT).softmax(-1)
+            out[rows] = weights.mul_(kept[rows].view(torch.uint8)) @ v[heads]
+        ctx.save_for_backward(q, k, v, bias, kept, out)
+        return out
+
+    @staticmethod
+    def backward(ctx: Any, *grads: Tensor) -> tuple[Tensor | None, ...]:
+        q, k, v, bias, kept, out = ctx.saved_tensors
+        q, k, v, bias, out, grad = (x.float() for x in (q, k, v, bias, out, *grads))
+        for_q, for_k, for_v = (x.new_zeros(x.shape) for x in (q, k, v))
+        mean = (grad * out).sum(-1, keepdim=True)  # of the weights' gradients, for the softmax
+        for heads, rows in _chunks(kept):
+            weights = torch.baddbmm(bias[heads], q[rows], k[heads].mT).softmax(-1)
+            dropped = weights * kept[rows].view(torch.uint8)
+            for_v[heads].baddbmm_(dropped.mT, grad[rows])
+            for_scores = dropped.mul_(grad[rows] @ v[heads].mT).sub_(weights.mul_(mean[rows]))
+            for_q[rows] = for_scores @ k[heads]
+            for_k[heads].baddbmm_(for_scores.mT, q[rows])
+        return for_q, for_k, for_v, None, None
+
+
+def _chunks(scores: Tensor) -> Iterator[tuple[slice, tuple[slice, slice]]]:
+    """Divide scores [heads, N, S]; yield the index of some heads, and of some of their queries."""
+    queries = max(1, _SCORES_AT_ONCE // scores.shape[2])
+    heads = max(1, queries // scores.shape[1])
+    for i, j in product(range(0, len(scores), heads), range(0, scores.shape[1], queries)):
+        yield slice(i, i + heads), (slice(i, i + heads), slice(j, j + queries))
 
 
 EPSILON = 1e-6  # avoids a division by zero in a frame that is all padding (released behaviour)
