@@ -2,15 +2,13 @@
 
 import pytest
 import torch
+from fixtures.same_steps import accumulated, assert_same, batch_of
 from fixtures.small_models import (
     BACKBONE,
     PIPELINES,
     criterion_of,
     opened,
-    random_flow,
-    random_targets,
     sentence_ids,
-    small_clips,
     small_model,
     words,
 )
@@ -18,36 +16,11 @@ from fixtures.small_models import (
 from losh.core.runtime.compute import Compute
 from losh.errors import UserError
 from losh.train.cuda_graphs import GraphedNetwork
-from losh.train.step import TrainingBatch, TrainingStep
+from losh.train.step import TrainingStep
 
 pytestmark = pytest.mark.needs_gpu
 WIDE = BACKBONE | {"embed_dim": 16, "num_heads": [1, 2, 4]}
 SIZES = [(64, 96), (96, 128), (64, 96), (96, 128)]
-
-
-def batch_of(seed, size, text):
-    clips = small_clips(seed, size=size)
-    texts = text((5 + seed, 3), seed), text((2, 3), seed + 1)
-    targets = random_targets((2, 1), size=size, seed=seed)
-    return TrainingBatch(clips, *texts, targets, random_flow(clips, seed=seed))
-
-
-def accumulated(step, batches):
-    """Return each micro-batch's losses, and the gradients of their sum."""
-    step.zero_grad()
-    found = []
-    for batch in batches:
-        losses = step(batch)
-        losses["total"].backward()
-        found.append({name: value.item() for name, value in losses.items()})
-    return found, {name: x.grad for name, x in step.named_parameters() if x.grad is not None}
-
-
-def assert_same(found, expected):
-    assert found[0] == [pytest.approx(x, rel=1e-3, abs=1e-5) for x in expected[0]]
-    assert found[1].keys() == expected[1].keys()
-    ours, theirs = (torch.cat([x.flatten() for x in one[1].values()]) for one in (found, expected))
-    assert (ours - theirs).norm() < 1e-3 * theirs.norm()
 
 
 @pytest.mark.parametrize("text", [words, sentence_ids])
