@@ -49,6 +49,11 @@ class SharedBatchNorm(nn.BatchNorm2d):
         return torch.addcmul(shift[:, None, None], x, scale[:, None, None]).to(input.dtype)
 
 
+def shared_norms(network: nn.Module) -> list[SharedBatchNorm]:
+    """Return the layers of a network that `shared_statistics` acts on."""
+    return [one for one in network.modules() if isinstance(one, SharedBatchNorm)]
+
+
 class _Summed(torch.autograd.Function):
     """A sum over the processes; each one's term has the sum of their gradients."""
 

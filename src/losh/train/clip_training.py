@@ -23,7 +23,7 @@ from losh.data.validation import valid_videos
 from losh.errors import NotFinite, some_of
 from losh.inference.cached_features import open_features
 from losh.inference.predictor import Predictor
-from losh.networks.batch_norm import SharedBatchNorm
+from losh.networks.batch_norm import shared_norms
 from losh.networks.kernels import triton_runs
 from losh.networks.losh.checkpoint import save_model
 from losh.networks.losh.header import learnt_by, learnt_entry
@@ -123,7 +123,7 @@ class ClipTraining(TrainingTask):
         options, model = self.params.train, self.model
         if self.compute.device.type != "cuda":
             return
-        is_shared = processes.world > 1 and SharedBatchNorm in map(type, model.modules())
+        is_shared = processes.world > 1 and shared_norms(model)
         notes = []
         if options.compile and triton_runs():
             model.compile_blocks()

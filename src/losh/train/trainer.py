@@ -34,7 +34,7 @@ from losh.data.clips.batches import GlobalBatches, load_batches
 from losh.data.clips.dataset import ClipRequest, readable
 from losh.errors import UserError, first_line, is_out_of_memory
 from losh.networks.backbones.weights import few_of
-from losh.networks.batch_norm import SharedBatchNorm, shared_statistics
+from losh.networks.batch_norm import shared_norms, shared_statistics
 from losh.train.clip_training import ClipTraining
 from losh.train.criterion import Counts
 from losh.train.micro_batch import MicroBatching
@@ -249,8 +249,7 @@ class Trainer:
             UserError: no micro-batch fits, or no parameter is reached.
         """
         self.model.train()
-        norms = (one for one in self.model.modules() if isinstance(one, SharedBatchNorm))
-        statistics = [(x, x.clone()) for norm in norms for x in norm.buffers()]
+        statistics = [(x, x.clone()) for norm in shared_norms(self.model) for x in norm.buffers()]
         if self.micro_batching:
             self.micro_batching.choose(self._attempt)
         else:
@@ -518,7 +517,7 @@ class Trainer:
 
     def _shares_statistics(self, passes: int) -> bool:
         """Whether the processes have batch norms to share, and equally many passes in this step."""
-        shares = self.processes.world > 1 and SharedBatchNorm in map(type, self.model.modules())
+        shares = self.processes.world > 1 and bool(shared_norms(self.model))
         return shares and len({*self.processes.gather(passes)}) == 1
 
     def _read_losses(self) -> str:
