@@ -1,6 +1,7 @@
 """A library's version counts for DVC and for scratch/, in the stages that compute with it."""
 
 import shutil
+from functools import partial
 from importlib import metadata
 from pathlib import Path
 
@@ -8,6 +9,7 @@ import pytest
 from fixtures.repository import ROOT, WHOLE_PARAMS
 from fixtures.tiny_training import shipped
 
+from losh.core.reuse import libraries
 from losh.core.reuse.cache_key import StageCode, cache_key
 
 STAGES = ("extract_frames", "compute_flow", "train")
@@ -64,3 +66,10 @@ def test_a_library_that_the_users_code_imports_counts(changed_by):
 def test_another_build_of_one_version_reruns_no_stage(changed_by):
     changed = changed_by("torch", metadata.version("torch").partition("+")[0] + "+cu126")
     assert "dvc" not in {place for _, place in changed}
+
+
+def test_the_packages_own_imports_need_no_search_of_the_installed_libraries(monkeypatch):
+    """That takes half a second of each stage, and finds Triton only on Linux."""
+    monkeypatch.setattr(libraries, "_distributions", partial(pytest.fail, "searched"))
+    modules = (ROOT / "src/losh").rglob("*.py")
+    assert libraries.libraries_of("train", modules, ["torch"]) == ["torch"]

@@ -23,6 +23,7 @@ _BESIDES_NETWORKS = {"find_candidates": ("spacy",), "evaluate": ("spacy", "pycoc
 _JUDGED = sys.stdlib_module_names | {
     *("", "losh", "PIL", "av", "cv2", "numpy", "ptlflow", "pycocotools", "scipy", "spacy"),
     *("tifffile", "timm", "torch", "torchvision", "transformers"),
+    "triton",  # each torch requires one version of it
     # These only store, check, show or distribute.
     *("chardet", "cloudpickle", "distributed", "dulwich", "dvc", "dvc_data", "dvclive", "filelock"),
     *("gradio", "h5py", "huggingface_hub", "jinja2", "loguru", "markupsafe", "matplotlib"),
