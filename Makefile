@@ -39,7 +39,7 @@ test: $(VENV)/.for-quick-tests ## test the method, the training, the scores, rea
 	$(PYTEST) -m quick
 
 test-rest: $(VENV)/.for-tests ## the slower tier: the video tool, the commands, DVC, real weights, whole runs
-	$(PYTEST) -m "not quick and not weekly"
+	$(PYTEST) -m "not quick and not weekly$(if $(ONLY), and $(ONLY))"
 
 test-weekly: $(VENV)/.for-tests ## test the lowest and newest versions, and the video tool with real weights
 	$(PYTEST) -m weekly

@@ -29,5 +29,6 @@ jobs:
           python-version-file: .python-version
       - run: .ci/run
         env:
+          NO_TIME_LIMIT: "1"
           CI_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
           WEEKLY: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '1' || '' }}

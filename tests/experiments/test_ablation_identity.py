@@ -18,7 +18,7 @@ from losh.experiments.ablation.rows import _state, name_of, rows_among
 from losh.experiments.identity import Origin
 from losh.experiments.runs import read_experiments
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 
 def untested(gain, file, said):

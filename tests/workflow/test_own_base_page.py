@@ -13,6 +13,7 @@ from safetensors.torch import load_file
 pytestmark = pytest.mark.integration
 
 
+@pytest.mark.slow
 def test_the_guide_leads_to_both_rows_and_takes_own_weights(tmp_path):
     root = clone(tmp_path / "clone")
     install(root)

@@ -30,7 +30,7 @@ from losh.networks.losh.checkpoint import model_from, read_model_file
 from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.train.clip_training import validate
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 DEV = SHARED / "jhmdb_dev"
 BAR = 0.5

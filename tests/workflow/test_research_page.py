@@ -43,6 +43,7 @@ def mean_iou(root: Path, experiment: str) -> float:
     return json.loads(git(root, "show", f"{ref}:metrics/eval/moving_shapes.json"))["mean_iou"]
 
 
+@pytest.mark.slow
 def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
     root = clone(tmp_path / "clone")
     install(root)
