@@ -17,10 +17,10 @@ CLIPS = [{"frames": torch.full((MB,), i, dtype=torch.uint8)} for i in range(6)]
 BATCHES = [[0, 1], [2, 3], [4, 5]]
 
 
-def load():
+def load(indices=BATCHES):
     """Return the first values of the batches' clips, and how many workers there were."""
     others = set(multiprocessing.active_children())
-    batches = load_batches(CLIPS, BATCHES, torch.device("cpu"))
+    batches = load_batches(CLIPS, indices, torch.device("cpu"))
     loaded = [next(batches)]
     workers = len(set(multiprocessing.active_children()) - others)
     return [[int(clip["frames"][0]) for clip in clips] for clips in (*loaded, *batches)], workers
@@ -36,6 +36,12 @@ def test_the_workers_of_all_ranks_fit(free, ranks, workers, tmp_path, monkeypatc
     monkeypatch.setenv("LOCAL_WORLD_SIZE", str(ranks))
     assert load() == load() == (BATCHES, workers)
     assert capsys.readouterr().err.count("--shm-size=1g") == (workers < 2)
+
+
+@pytest.mark.parametrize("count", [1, 2, 3])
+def test_no_worker_is_forked_without_a_batch_to_load(count, monkeypatch):
+    monkeypatch.setenv("LOSH_WORKERS", "8")
+    assert load(BATCHES[:count]) == (BATCHES[:count], count - 1)
 
 
 def test_a_batch_without_room_comes_through_the_pipe(monkeypatch):
@@ -66,7 +72,7 @@ def test_a_kept_error_does_not_keep_the_loader(monkeypatch):
 
     monkeypatch.setattr(DataLoader, "__iter__", watched)
     monkeypatch.setenv("LOSH_WORKERS", "1")
-    batches = load_batches(Damaged(), [[0]], torch.device("cpu"))
+    batches = load_batches(Damaged(), [[0], [0]], torch.device("cpu"))
     [error] = next(batches)
     batches.close()
     assert error.__traceback__ and made[0]() is None
