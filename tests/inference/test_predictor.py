@@ -8,6 +8,7 @@ from fixtures.small_models import run, small_model
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.compute import Compute
+from losh.data.clips.padding import PaddedClips
 from losh.data.clips.samples import build_samples, read_expressions
 from losh.inference.predictor import Predictor, TextCache
 from losh.networks.losh.checkpoint import load_model
@@ -86,3 +87,24 @@ def test_in_the_files_order_each_expression_is_a_clip_of_its_own(tiny_data, untr
     whole = batches(by_window=True)
     assert sorted(name for batch in whole for name in batch) == sorted(names)
     assert batches(True, slice(1, None, 2)) == whole[1::2], "padding would differ by process"
+
+
+def test_the_loaders_workers_pad_the_batches_and_change_no_logit(tiny_data, untrained, monkeypatch):
+    network, config = load_model(untrained)
+    texts, size = (
+        TextCache(network.text_encoder, torch.device("cpu")),
+        InputSize.from_config(config),
+    )
+    table = read_expressions(tiny_data / "short_text" / "tiny.csv")
+    samples, _ = build_samples(FrameStore(tiny_data / "frames" / "tiny"), table, train=True)
+    given, here, pad = Predictor(network, texts, size, Compute(), batch_size=2), [], PaddedClips.of
+    monkeypatch.setattr(PaddedClips, "of", lambda *clips: here.append(1) or pad(*clips))
+
+    def logits(workers: int) -> list[torch.Tensor]:
+        monkeypatch.setenv("LOSH_WORKERS", str(workers))
+        found = given.windows(samples[:6], tiny_data, best_only=False)
+        return [one.logits[0] for _, predictions in found for one in predictions]
+
+    by_workers = logits(1)
+    assert len(here) == 1 < len(given.batches(samples[:6]))
+    torch.testing.assert_close(by_workers, logits(0), rtol=0, atol=0)

@@ -134,7 +134,7 @@ def _scorable(clip: LoadedClip) -> Item:
 def _masks(predictor: Predictor, item: Item) -> np.ndarray:
     assert item.size is not None
     clip = with_short_texts(item) if predictor.model.reads_short(predictor.rule) else item
-    batch, predictions = predictor.predict([clip], best_only=True)
+    batch, predictions = predictor.predict(predictor.padded([clip]), best_only=True)
     sizes, frames = batch.sizes(clip, item.size), range(item.masks.shape[1])
     return np.array(
         [[predictor.masks(one, k, sizes, item.protocol)[0] for k in frames] for one in predictions]

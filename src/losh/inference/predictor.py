@@ -18,8 +18,9 @@ from torch import Tensor
 from losh.core.media.resizing import InputSize
 from losh.core.runtime.compute import Compute
 from losh.core.runtime.machine import loader_workers
-from losh.data.clips.batches import Batch, load_batches, make_batch
+from losh.data.clips.batches import Batch, load_batches
 from losh.data.clips.dataset import ClipDataset, LoadedClip, readable
+from losh.data.clips.padding import PaddedClips
 from losh.data.clips.samples import Sample, group_samples
 from losh.errors import UserError, is_out_of_memory
 from losh.inference.cached_features import open_features
@@ -196,11 +197,13 @@ class Predictor:
             dataset = ClipDataset(root, [*chain(*plan)], self.input_size, features=cached)
             numbers = iter(range(len(dataset)))
             indices = [[next(numbers) for _ in clips] for clips in plan]
-            with closing(load_batches(dataset, indices, device)) as loader:
-                for items in loader:
+            with closing(load_batches(dataset, indices, device, self.padded)) as loader:
+                for ready in loader:
+                    items = ready.loaded if isinstance(ready, PaddedClips) else ready
                     loaded = readable(items, "stop" if skipped is None else "skip")
                     try:
-                        result = self.predict(loaded, best_only) if loaded else None
+                        padded = self.padded(loaded) if loaded and ready is items else ready
+                        result = self.predict(padded, best_only) if loaded else None
                     except (RuntimeError, MemoryError) as error:
                         if not is_out_of_memory(error) or sum(map(len, plan[0])) == 1:
                             raise
@@ -216,12 +219,14 @@ class Predictor:
                 if halved is not None:
                     halved.append(max(sum(map(len, clips)) for clips in plan))
 
-    def predict(self, loaded: list[LoadedClip], best_only: bool) -> tuple[Batch, list[Prediction]]:
-        """Pad loaded clips to a batch, and predict its expressions."""
-        base = self.model.base
-        batch = make_batch(loaded, self.texts.device, base.padded(base.window_format()))
-        output = self.run(batch.clips, batch.long, batch.short)
-        return batch, self.predictions(output, best_only)
+    def padded(self, loaded: list[LoadedClip]) -> PaddedClips:
+        """Pad loaded clips to a batch, as the base pipeline pads windows."""
+        return PaddedClips.of(loaded, self.model.base.padded(self.model.base.window_format()))
+
+    def predict(self, clips: PaddedClips, best_only: bool) -> tuple[Batch, list[Prediction]]:
+        """Copy a batch to the device, and predict its expressions."""
+        batch = clips.batch(self.texts.device)
+        return batch, self.predictions(self.run(batch.clips, batch.long, batch.short), best_only)
 
     def _halved(self, plan: list[list[list[Sample]]]) -> list[list[list[Sample]]]:
         """Cut all batches to half the size of the one that ran out of memory; print a note."""
