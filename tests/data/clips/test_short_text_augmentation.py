@@ -16,6 +16,7 @@ from losh.data.clips.dataset import ClipRequest, readable
 from losh.data.clips.pairs import PairedClips
 from losh.data.clips.samples import group_samples
 from losh.evaluate.evaluation import evaluate
+from losh.inference.predictor import Predictor
 from losh.train.building import clips_maker, input_size, read_samples
 from losh.train.training import train
 
@@ -78,16 +79,16 @@ def test_validation_and_evaluation_read_the_long_sentences(copied_data, tmp_path
     params = tiny_params(**ALONE, **changes)
     trained, scored = [], []
 
-    def watched(read):
+    def watched(read, make, batch_of=lambda batch: batch):
         def making(*arguments):
-            batch = make_batch(*arguments)
+            batch = batch_of(made := make(*arguments))
             read.extend(zip(batch.long, (sample for _, sample in batch.samples()), strict=True))
-            return batch
+            return made
 
         return making
 
-    monkeypatch.setattr("losh.train.clip_training.make_batch", watched(trained))
-    monkeypatch.setattr("losh.inference.predictor.make_batch", watched(scored))
+    monkeypatch.setattr("losh.train.clip_training.make_batch", watched(trained, make_batch))
+    monkeypatch.setattr(Predictor, "predict", watched(scored, Predictor.predict, lambda x: x[0]))
     train(params, tmp_path / "model", tmp_path / "metrics", copied_data, tmp_path / "scratch")
     validated = len(scored)
     evaluate("tiny", params.evaluate, copied_data, tmp_path, tmp_path / "model/model.safetensors")

@@ -279,7 +279,7 @@ def _void(
     return None if void is None else torch.from_numpy(void)
 
 
-def readable(loaded: list[LoadedClip | UserError], on_error: str = "stop") -> list[LoadedClip]:
+def readable(loaded: Sequence[LoadedClip | UserError], on_error: str = "stop") -> list[LoadedClip]:
     """Return a loader's clips; raise the first error, or with `skip` drop all errors."""
     for item in loaded:
         if isinstance(item, UserError) and on_error == "stop":
