@@ -91,10 +91,8 @@ def test_in_the_files_order_each_expression_is_a_clip_of_its_own(tiny_data, untr
 
 def test_the_loaders_workers_pad_the_batches_and_change_no_logit(tiny_data, untrained, monkeypatch):
     network, config = load_model(untrained)
-    texts, size = (
-        TextCache(network.text_encoder, torch.device("cpu")),
-        InputSize.from_config(config),
-    )
+    texts = TextCache(network.text_encoder, torch.device("cpu"))
+    size = InputSize.from_config(config)
     table = read_expressions(tiny_data / "short_text" / "tiny.csv")
     samples, _ = build_samples(FrameStore(tiny_data / "frames" / "tiny"), table, train=True)
     given, here, pad = Predictor(network, texts, size, Compute(), batch_size=2), [], PaddedClips.of

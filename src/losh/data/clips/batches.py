@@ -128,9 +128,9 @@ def load_batches(
     """
     workers, rest = loader_workers(device), iter(batches)
     head = [*islice(rest, _SAMPLED)]
-    # This process waits for the first batch in any case, and so learns the size of a clip.
-    if len(head) < _SAMPLED:
+    if len(head) < _SAMPLED:  # these are all batches, and a worker without one only costs its fork
         workers = min(workers, len(head[1:]))
+    # This process waits for the first batch in any case, and so learns the size of a clip.
     first = [[dataset[request] for request in head[0]]] if workers and head else []
     if first:
         workers = fitting_workers(workers, first[0], max(map(len, head)))
