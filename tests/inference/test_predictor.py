@@ -106,3 +106,22 @@ def test_the_loaders_workers_pad_the_batches_and_change_no_logit(tiny_data, untr
     by_workers = logits(1)
     assert len(here) == 1 < len(given.batches(samples[:6]))
     torch.testing.assert_close(by_workers, logits(0), rtol=0, atol=0)
+
+
+def test_a_batch_that_a_worker_has_no_memory_to_pad_is_halved(tiny_data, untrained, monkeypatch):
+    network, config = load_model(untrained)
+    texts = TextCache(network.text_encoder, torch.device("cpu"))
+    table = read_expressions(tiny_data / "short_text" / "tiny.csv")
+    samples, _ = build_samples(FrameStore(tiny_data / "frames" / "tiny"), table, train=True)
+    size, pad, halved = InputSize.from_config(config), PaddedClips.of, []
+    given = Predictor(network, texts, size, Compute(), batch_size=2, by_window=False)
+
+    def padded(clips, input_format):
+        if len(clips) > 1 and clips[0].samples[0] != samples[0]:  # no worker loads the first
+            raise MemoryError
+        return pad(clips, input_format)
+
+    monkeypatch.setattr(PaddedClips, "of", padded)
+    monkeypatch.setenv("LOSH_WORKERS", "1")
+    found = given.windows(samples[:4], tiny_data, best_only=True, halved=halved)
+    assert [len(predictions) for _, predictions in found] == [2, 1, 1] and halved == [1]

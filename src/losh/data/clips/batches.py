@@ -26,7 +26,7 @@ from losh.core.runtime.machine import loader_workers, whole_number
 from losh.data.clips.dataset import ClipRequest, LoadedClip
 from losh.data.clips.padding import Batch, PaddedClips, normalised, padded_bytes
 from losh.data.clips.shared_memory import fitting_workers, hand_over
-from losh.errors import UserError
+from losh.errors import UserError, is_out_of_memory
 from losh.networks.losh.structures import IMAGENET, InputFormat, copy_to
 
 OPEN_FILES = 65536
@@ -124,7 +124,8 @@ def load_batches(
 
     Args:
         collate: what a worker makes of a batch without errors; a GPU gets that in pinned memory.
-            Other batches come as lists of clips and of their UserErrors.
+            Other batches, and those that it has no memory for, come as lists of clips and of their
+            UserErrors.
     """
     workers, rest = loader_workers(device), iter(batches)
     head = [*islice(rest, _SAMPLED)]
@@ -181,8 +182,13 @@ def load_batches(
 
 
 def _collated(collate: Callable[[list[Any]], Any] | None, items: list[Any]) -> Any:
-    has_errors = any(isinstance(item, UserError) for item in items)
-    return hand_over(items if has_errors or collate is None else collate(items))
+    if collate and not any(isinstance(item, UserError) for item in items):
+        try:
+            items = collate(items)
+        except (RuntimeError, MemoryError) as error:
+            if not is_out_of_memory(error):  # else the caller tries, who can take smaller batches
+                raise
+    return hand_over(items)
 
 
 def _start_worker(parent: int, _: int) -> None:
