@@ -95,7 +95,9 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         *("test_resume", "test_parity_whole_runs", "test_ablation_workspace", "test_wheel"),
         *("test_days_of_training", "test_watched_params", "test_processes", "test_default"),
     )
-    items.sort(key=lambda item: long.index(item.path.stem) if item.path.stem in long else len(long))
+    rank = {name: place for place, name in enumerate(long)}
+    # Most other files of workflow/ run DVC too, and by their folder's name they would end the run.
+    items.sort(key=lambda x: (rank.get(x.path.stem, len(long)), x.path.parent.name != "workflow"))
     gc.freeze()  # else each full collection walks through all the libraries and tests
     # Or Triton reports its frozen objects as leaks. Not before pytest's last collections: a worker
     # of xdist that takes five seconds to end gets a KeyboardInterrupt.
